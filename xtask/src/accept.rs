@@ -452,6 +452,8 @@ fn checkers(acceptance: &mut Acceptance) -> Result<(), String> {
     let names = ["agree", "staleness_is_the", "two_atomicity_is_what", "--skip", "every_"];
     let arguments = [&test[..], &names, &["--include-ignored", "--nocapture"]].concat();
     acceptance.expect_cargo(&arguments, &[("ASSIZE_HISTORIES", "1000000")]);
+    let judge = ["test", "--release", "--quiet", "--package", "assize-api-workload", "--lib", "--", "brute_force"];
+    acceptance.expect_cargo(&judge, &[("ASSIZE_APPLICATIONS", "20000")]);
     Ok(())
 }
 

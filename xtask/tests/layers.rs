@@ -168,6 +168,11 @@ fn the_modules_in_a_folder_of_the_runner_import_each_other_in_no_circle() {
     }
 }
 
+#[test]
+fn the_modules_of_the_api_tester_import_each_other_in_no_circle() {
+    assert_no_circle("tools/api/src", &["lib"]);
+}
+
 /// `world` imports every part, so no part can know `World`.
 #[test]
 fn the_modules_of_the_tracer_import_each_other_in_no_circle() {

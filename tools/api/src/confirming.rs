@@ -35,13 +35,14 @@ use openapi::paths::ends_in_parameter;
 pub(crate) use self::effects::verified;
 use self::guard::ExistingObjects;
 use self::outcomes::{WriteOutcome, WriteOutcomes};
+use crate::abort::{Sent, attempt};
 use crate::file::{ApiFile, ApiResource, LEARNT_FILE};
 use crate::proposing;
 use crate::proposing::drafts::RequestDraft;
 use crate::proposing::operations::ProposedOperation;
 use crate::proposing::paths::{PathMap, title};
 use crate::proposing::safety::SafetyPolicy;
-use crate::sending::channel::{Sent, attempt};
+use crate::sending::TestedApp;
 use crate::session::ApiSession;
 
 /// What is known about an OpenAPI file while it is learnt, beside the API file.
@@ -66,11 +67,11 @@ struct Learner<'e> {
 pub(crate) async fn from_openapi(session: &mut ApiSession, text: &str) -> Sent<()> {
     let mut description = openapi::describe(text).map_err(|why| format!("`api.openapi` is no OpenAPI file: {why}"))?;
     proposing::spellings::normalize(&mut description.endpoints, &session.settings.base_path);
-    let notes = login::learn(&mut session.client, &description).await?;
+    let notes = login::learn(&mut session.app.client, &description).await?;
     notes.into_iter().for_each(|note| session.record.note(note));
-    session.api.login = session.client.login.clone();
-    let learner = &mut Learner::new(session, &description.endpoints).await?;
-    let fallbacks = fixed_parents::learn(session, &mut learner.map).await?;
+    session.app.api.login = session.app.client.login.clone();
+    let learner = &mut Learner::new(&mut session.app, &description.endpoints).await?;
+    let fallbacks = fixed_parents::learn(&mut session.app, &mut learner.map).await?;
     creations::learn(session, learner, fallbacks).await?;
     if !learner.is_stopped {
         resources::learn_profiles(session, learner).await?;
@@ -86,29 +87,29 @@ pub(crate) async fn from_openapi(session: &mut ApiSession, text: &str) -> Sent<(
         add_variants(session, learner).await?;
     }
     learner.report(session);
-    session.api.remove_unused_objects();
+    session.app.api.remove_unused_objects();
     Ok(())
 }
 
 /// Tries known operations after others, in the other direction, and with versions.
 async fn add_variants(session: &mut ApiSession, learner: &mut Learner<'_>) -> Sent<()> {
-    let confirmed = session.api.operations.clone();
-    operations::retry_with_preconditions(session, learner).await?;
-    for reversed in proposing::operations::reversed(&session.api) {
-        let reversed = verified(session, reversed).await?;
-        session.api.add_operation(reversed);
+    let confirmed = session.app.api.operations.clone();
+    operations::retry_with_preconditions(&mut session.app, learner).await?;
+    for reversed in proposing::operations::reversed(&session.app.api) {
+        let reversed = verified(&mut session.app, reversed).await?;
+        session.app.api.add_operation(reversed);
     }
-    versions::add_conditional_updates(session, learner).await?;
-    session.remove_objects().await;
+    versions::add_conditional_updates(&mut session.app, learner).await?;
+    session.app.remove_objects().await;
     learner.stop_at_harm(session, "a write with a precondition", |api| api.operations = confirmed).await
 }
 
 impl<'e> Learner<'e> {
-    async fn new(session: &mut ApiSession, endpoints: &'e [Endpoint]) -> Sent<Learner<'e>> {
-        let (level, is_attached) = (session.settings.safety, session.settings.is_attached);
+    async fn new(app: &mut TestedApp, endpoints: &'e [Endpoint]) -> Sent<Learner<'e>> {
+        let (level, is_attached) = (app.client.settings.safety, app.client.settings.is_attached);
         let mut map = PathMap::new(endpoints, SafetyPolicy { level, is_attached, existing: Vec::new() });
         let lists = if map.policy.is_disposable() { Vec::new() } else { proposing::creations::existing_lists(&map) };
-        let existing = ExistingObjects::read(&mut session.client, lists).await?;
+        let existing = ExistingObjects::read(&mut app.client, lists).await?;
         map.policy.existing = existing.pages();
         Ok(Learner {
             map,
@@ -142,10 +143,10 @@ impl<'e> Learner<'e> {
     }
 
     /// Keeps only the first resources of the API file.
-    fn forget(&mut self, session: &mut ApiSession, kept: usize) {
-        session.api.resources.truncate(kept);
-        self.map.resources.retain(|placed| session.api.resource(&placed.name).is_some());
-        self.creations.retain(|(name, _)| session.api.resource(name).is_some());
+    fn forget(&mut self, app: &mut TestedApp, kept: usize) {
+        app.api.resources.truncate(kept);
+        self.map.resources.retain(|placed| app.api.resource(&placed.name).is_some());
+        self.creations.retain(|(name, _)| app.api.resource(name).is_some());
     }
 
     /// Call it when the run's objects are removed.
@@ -157,21 +158,21 @@ impl<'e> Learner<'e> {
     }
 
     fn report(&self, session: &mut ApiSession) {
-        session.api.writes = self.outcomes.count() as u64;
-        session.api.skipped = self.outcomes.skipped();
+        session.app.api.writes = self.outcomes.count() as u64;
+        session.app.api.skipped = self.outcomes.skipped();
         session.record.reach = Some(self.outcomes.reach());
     }
 
     /// Ends the run if an object that was there has changed. `forget` takes the write out of the API file.
     async fn stop_at_harm(&self, session: &mut ApiSession, write: &str, forget: impl FnOnce(&mut ApiFile)) -> Sent<()> {
-        let Some(change) = self.existing.first_change(&mut session.client).await? else { return Ok(()) };
-        forget(&mut session.api);
+        let Some(change) = self.existing.first_change(&mut session.app.client).await? else { return Ok(()) };
+        forget(&mut session.app.api);
         self.report(session);
-        session.api.skipped.retain(|(other, _)| other != write);
-        session.api.skipped.push((write.into(), format!("afterwards {change}")));
-        session.api.remove_unused_objects();
-        session.write(LEARNT_FILE, &session.api.to_toml());
-        let file = runner::folder::short_path(&session.folder.file(LEARNT_FILE));
+        session.app.api.skipped.retain(|(other, _)| other != write);
+        session.app.api.skipped.push((write.into(), format!("afterwards {change}")));
+        session.app.api.remove_unused_objects();
+        session.files.write(LEARNT_FILE, &session.app.api.to_toml());
+        let file = runner::folder::short_path(&session.files.folder.file(LEARNT_FILE));
         Err(format!(
             "stopped, because data that was there has changed: after `{write}`, {change}\n\
              Unless somebody else has changed it meanwhile, that write did. {file} has what was learnt before it; \
@@ -184,15 +185,15 @@ impl<'e> Learner<'e> {
 /// Tries each resource of an API file, and the operations that are not known to change anything.
 /// A trial tries all operations.
 pub(crate) async fn from_file(session: &mut ApiSession) -> Sent<()> {
-    for index in 0..session.api.resources.len() {
-        session.api.resources[index].dropped = attempt(resources::verify(session, index).await)?.err();
-        session.remove_objects().await;
+    for index in 0..session.app.api.resources.len() {
+        session.app.api.resources[index].dropped = attempt(resources::verify(session, index).await)?.err();
+        session.app.remove_objects().await;
     }
-    for index in 0..session.api.operations.len() {
-        let operation = session.api.operations[index].clone();
+    for index in 0..session.app.api.operations.len() {
+        let operation = session.app.api.operations[index].clone();
         if session.is_trial || operation.dropped.is_some() || operation.changes.is_empty() {
-            session.api.operations[index] = verified(session, operation).await?;
-            session.remove_objects().await;
+            session.app.api.operations[index] = verified(&mut session.app, operation).await?;
+            session.app.remove_objects().await;
         }
     }
     Ok(())
@@ -200,12 +201,12 @@ pub(crate) async fn from_file(session: &mut ApiSession) -> Sent<()> {
 
 pub(crate) fn why_nothing_works(session: &ApiSession) -> String {
     const MAX_REASONS: usize = 5;
-    let dropped = session.api.resources.iter().filter_map(|resource| resource.dropped.clone());
-    let skipped = session.api.skipped.iter().map(|(endpoint, why)| format!("`{endpoint}` was skipped: {why}"));
+    let dropped = session.app.api.resources.iter().filter_map(|resource| resource.dropped.clone());
+    let skipped = session.app.api.skipped.iter().map(|(endpoint, why)| format!("`{endpoint}` was skipped: {why}"));
     let reasons = String::from_iter(dropped.chain(skipped).take(MAX_REASONS).map(|reason| format!("\n  {reason}")));
     let hint =
-        if matches!(session.client.last_status, 401 | 403) { format!("\n{}", login::HINT) } else { String::new() };
-    let file = runner::folder::short_path(&session.folder.file(LEARNT_FILE));
+        if matches!(session.app.client.last_status, 401 | 403) { format!("\n{}", login::HINT) } else { String::new() };
+    let file = runner::folder::short_path(&session.files.folder.file(LEARNT_FILE));
     format!(
         "no object could be created and read back{reasons}{hint}\n{file} has what was tried; you can correct it, and give it to `--openapi`"
     )

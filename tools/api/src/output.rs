@@ -1,19 +1,15 @@
-//! What a run leaves for people.
+//! Puts findings into words for people. It sends nothing.
 //!
-//! - `findings`: names a violation after its bug, and stores its evidence. `explanation` puts it in words.
+//! - `findings`: names a violation after its bug. `explanation` puts it in words.
+//! - `recorded_finding`: the same for a recording, with its `row_lines`.
+//! - `cause`: the statement behind it, and the usual remedy.
 //! - `reproducer`: a Python script that shows it without assize.
-//! - `record`: what was tested, masked and left behind, and how far `learning` has come.
-//! - `reach`: why the other writes were not learnt.
 //! - `logs`: what the application has logged, for an error.
-//! - For a recording: its `replay_summary`, each `suspect`, and each `recorded_finding`.
 
-pub(crate) mod explanation;
+mod cause;
+mod explanation;
 pub(crate) mod findings;
-pub(crate) mod learning;
 pub(crate) mod logs;
-pub(crate) mod reach;
-pub(crate) mod record;
 pub(crate) mod recorded_finding;
-pub(crate) mod replay_summary;
 mod reproducer;
-pub(crate) mod suspect;
+mod row_lines;

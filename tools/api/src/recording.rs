@@ -9,7 +9,6 @@
 
 pub(crate) mod browsers;
 pub(crate) mod correlation;
-pub(crate) mod fuzzing;
 pub(crate) mod mismatch;
 pub(crate) mod request;
 pub(crate) mod second_user;

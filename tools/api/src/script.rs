@@ -2,16 +2,18 @@
 
 use runner::{ScriptInput, ScriptStage, WorkloadScript};
 
+use crate::abort::Sent;
+use crate::channel::RequestChannel;
+use crate::channel::generator::ApiGenerator;
+use crate::confirming;
 use crate::file::{ApiFile, ApiOperation};
-use crate::observing::durability::{self, Acknowledged};
-use crate::observing::{atomicity, experiment, lists, races, restarts};
 use crate::output::logs::NodeLogs;
-use crate::proposing::pairs;
-use crate::sending::channel::{Abort, RequestChannel, Sent};
-use crate::sending::generator::ApiGenerator;
 use crate::session::ApiSession;
 use crate::settings::{ApiSettings, ApiSource};
-use crate::{confirming, replaying, trial};
+use crate::testing::durability::{self, Acknowledged};
+use crate::testing::objects::{test_calls, test_pair};
+use crate::testing::{recorded, restarts};
+use crate::trial;
 
 /// Those of `api.pairs` and `api.calls`.
 #[derive(Default)]
@@ -25,7 +27,7 @@ pub(crate) fn start(mut settings: ApiSettings, input: &ScriptInput<'_>) -> Box<d
     let channel = RequestChannel::default();
     let session = ApiSession::new(channel.clone(), settings, input);
     if session.settings.has_recording() {
-        return Box::new(ApiGenerator::new(channel, replaying::script::run(session)));
+        return Box::new(ApiGenerator::new(channel, recorded::run(session)));
     }
     Box::new(ApiGenerator::new(channel, run(session, NodeLogs::new(input))))
 }
@@ -39,10 +41,10 @@ async fn run(mut session: ApiSession, logs: NodeLogs) {
     session.enter(ScriptStage::Load).await;
     let mut acknowledged = Vec::new();
     if !session.settings.names_operations() {
-        acknowledged = durability::send_load(session).await;
+        acknowledged = durability::send_load(&mut session.app, &mut session.rng).await;
     }
     if !session.settings.restarts.is_empty() {
-        restarts::test(session).await;
+        session.record.restart = restarts::test(&mut session.app, session.recovery_timeout).await;
     }
     for pair in &named.pairs {
         test_pair(session, pair).await;
@@ -52,12 +54,12 @@ async fn run(mut session: ApiSession, logs: NodeLogs) {
     }
     // After the last fault, the application must still work.
     let last_hit = named.with_call_faults.iter().rfind(|it| session.record.call_faults.contains_key(&it.name));
-    acknowledged.extend(last_hit.map(|operation| Acknowledged::new(&session.api, operation)));
+    acknowledged.extend(last_hit.map(|operation| Acknowledged::new(&session.app.api, operation)));
     session.enter(ScriptStage::Check).await;
     durability::check(session, &acknowledged).await;
-    session.client.flush_results().await;
+    session.app.client.flush_results().await;
     session.enter(ScriptStage::CleanUp).await;
-    session.remove_objects().await;
+    session.app.remove_objects().await;
     session.save_record();
 }
 
@@ -91,18 +93,18 @@ async fn prepare(session: &mut ApiSession) -> Sent<NamedOperations> {
             confirming::from_openapi(session, &text).await?;
         }
         ApiSource::File { name, text } => {
-            session.api = ApiFile::parse(&name, &text).map_err(String::from)?;
-            session.client.login = session.api.login.clone();
-            session.client.success = session.api.success.clone();
+            session.app.api = ApiFile::parse(&name, &text).map_err(String::from)?;
+            session.app.client.login = session.app.api.login.clone();
+            session.app.client.success = session.app.api.success.clone();
             // A fault may have hit the start. The first request then logs in.
-            let logged_in = session.client.log_in("").await;
-            if session.settings.learns || (400..500).contains(&session.client.last_status) {
+            let logged_in = session.app.client.log_in("").await;
+            if session.settings.learns || (400..500).contains(&session.app.client.last_status) {
                 logged_in?;
             }
             if session.settings.learns {
                 confirming::from_file(session).await?;
             } else {
-                confirming::answers::learn_if_unknown(session).await?;
+                confirming::answers::learn_if_unknown(&mut session.app).await?;
             }
         }
     }
@@ -111,11 +113,11 @@ async fn prepare(session: &mut ApiSession) -> Sent<NamedOperations> {
         session.record.learning.is_unfinished = session.record.learning.is_cut_short;
         confirming::progress::save(session);
     }
-    if session.api.usable_resources().next().is_none() {
+    if session.app.api.usable_resources().next().is_none() {
         let notes = String::from_iter(session.record.notes.iter().map(|note| format!("\nnote: {note}")));
         return Err((confirming::why_nothing_works(session) + &notes).into());
     }
-    let find = |name: &String| session.api.operation(name).ok_or(format!("the API has no operation `{name}`"));
+    let find = |name: &String| session.app.api.operation(name).ok_or(format!("the API has no operation `{name}`"));
     let find_pair = |names: &Vec<String>| match names.len() {
         1 | 2 => names.iter().map(find).collect(),
         _ => Err("each of `api.pairs` has one or two names".to_string()),
@@ -129,55 +131,4 @@ async fn prepare(session: &mut ApiSession) -> Sent<NamedOperations> {
         trial::conclude(session, &operations).await?;
     }
     Ok(named)
-}
-
-async fn test_calls(session: &mut ApiSession, operation: &ApiOperation) {
-    if session.record.findings.iter().any(|finding| finding.operations == [operation.name.as_str()]) {
-        return;
-    }
-    match atomicity::test(session, operation).await {
-        Ok(()) => session.record.add_tested(std::slice::from_ref(operation)),
-        Err(Abort::Failed(why)) => {
-            session.record.note(format!("the calls of `{}` were not all tried: {why}", operation.name));
-            require_successes(session, std::slice::from_ref(operation)).await;
-        }
-        Err(Abort::StageOver) => return,
-    }
-    session.remove_objects().await;
-    session.save_record();
-}
-
-pub(crate) async fn test_pair(session: &mut ApiSession, pair: &[ApiOperation]) {
-    let names = pairs::names(pair);
-    if session.record.findings.iter().any(|finding| finding.operations == names) {
-        return;
-    }
-    let tested = match pair {
-        [alone] => lists::test(session, alone).await,
-        _ => races::test(session, pair).await,
-    };
-    // An interrupt makes requests fail.
-    match tested.or_else(|why| session.channel.check_stage().and(Err(why))) {
-        Ok(()) => {
-            session.record.add_tested(pair);
-            session.record.pairs.insert(names);
-        }
-        Err(Abort::Failed(why)) => {
-            session.record.note(format!("`{}` was not tested: {why}", names.join("` beside `")));
-            require_successes(session, pair).await;
-        }
-        Err(Abort::StageOver) => return,
-    }
-    session.remove_objects().await;
-    session.save_record();
-}
-
-/// A run cannot pass with an operation that does not even work alone.
-async fn require_successes(session: &mut ApiSession, operations: &[ApiOperation]) {
-    for operation in operations {
-        if !session.record.has_tried_alone(operation) {
-            // A failure is recorded.
-            let _ = experiment::require_success(session, operation).await;
-        }
-    }
 }

@@ -5,22 +5,19 @@ use std::time::Duration;
 
 use plan::reference::{Section, field};
 use plan::{Rate, Table};
-use runner::{Extension, ExtensionInput, TextKind};
+use runner::ExtensionInput;
 use sut::Launch;
 
+use crate::channel::NAME;
+use crate::channel::hook::ScriptHook;
+use crate::engine::faults::FailureModel;
+use crate::engine::schedule::FirstTrial;
 use crate::file::recording::RecordingFile;
 use crate::file::{ApiFile, PLAN_PLACEHOLDERS};
 use crate::proposing::pairs::{self, RequestPair};
 use crate::proposing::recorded_pairs;
 use crate::proposing::safety::SafetyLevel;
 use crate::proposing::server::TestedServer;
-use crate::replaying::schedule::FirstTrial;
-use crate::sending::calls::CallEffect;
-use crate::sending::hook::ScriptHook;
-use crate::{output, script};
-
-/// The name of the section, the workload and the driver.
-pub(crate) const NAME: &str = "api";
 
 /// The nodes of these have no route out.
 const ISOLATED_TESTBEDS: [&str; 2] = ["virtual", "namespaces"];
@@ -30,31 +27,6 @@ const UNCONFIRMED: &str = "the server is not on loopback, and this test writes t
 
 const NOT_ISOLATED: &str = "a recording is replayed only in virtual time, on a system that the run starts. Elsewhere \
     its requests might send real mail or payments, and data that is not the run's own would be undone";
-
-/// The registry entry.
-pub const EXTENSION: Extension = {
-    let mut extension = Extension::new(NAME, |input| match ApiSettings::from_plan(input) {
-        Some(settings) => Box::new(settings),
-        None => Box::new(()),
-    });
-    extension.sections = &[SECTION, CALLS_SECTION];
-    extension.takes_secrets = true;
-    extension.text_kind = |keys| match keys {
-        ["openapi" | "file"] => Some(TextKind::Attached),
-        ["har"] => Some(TextKind::File),
-        ["token_command"] => Some(TextKind::Command),
-        _ => None,
-    };
-    extension.script = Some(|settings, input| Some(script::start(settings.get::<ApiSettings>()?.clone(), input)));
-    extension.hook = Some(|input| {
-        let settings = input.settings.get::<ApiSettings>()?;
-        let may_aim = settings.has_services && (settings.names_operations() || settings.tests_while_learning);
-        let needs_hook = may_aim || !settings.restarts.is_empty() || settings.token_command.is_some();
-        (needs_hook || settings.has_recording() || settings.is_virtual).then(|| settings.hook.start())
-    });
-    extension.review = Some(|_, folder| Ok(output::record::review(folder)));
-    extension
-};
 
 /// The settings of a plan with the workload `api`.
 #[derive(Clone)]
@@ -86,38 +58,30 @@ pub struct ApiSettings {
     /// Whether it runs already, and not on loopback.
     pub(crate) is_remote: bool,
     /// Whether the system has several nodes, which may call each other.
-    has_services: bool,
+    pub(crate) has_services: bool,
     /// There a hook can reach the database.
-    is_virtual: bool,
+    pub(crate) is_virtual: bool,
 }
 
 /// The table `api.calls`.
 #[derive(Clone)]
 pub(crate) struct CallSettings {
     pub operations: Vec<String>,
-    pub effects: Vec<CallEffect>,
-    nodes: Option<Vec<String>>,
+    pub allowed: FailureModel,
 }
 
 impl CallSettings {
-    const EFFECTS: [CallEffect; 3] = [CallEffect::LostReply, CallEffect::Reset, CallEffect::KillCaller];
-
     fn from_plan(table: &Table<'_>) -> CallSettings {
-        let known = CallSettings::EFFECTS.map(|effect| effect.kind().to_string());
+        let known = FailureModel::EFFECTS.map(|effect| effect.kind().to_string());
         let names: Vec<String> = table.get("faults").unwrap_or_else(|| known.to_vec());
         if let Some(unknown) = names.iter().find(|name| !known.contains(name)) {
             table.error("faults", format!("`{unknown}` is no fault at a call"), format!("known: {}", known.join(", ")));
         }
-        let listed = CallSettings::EFFECTS.into_iter().filter(|effect| names.iter().any(|it| it == effect.kind()));
+        let listed = FailureModel::EFFECTS.into_iter().filter(|effect| names.iter().any(|it| it == effect.kind()));
         CallSettings {
             operations: table.unexpanded().get("operations").unwrap_or_default(),
-            effects: listed.collect(),
-            nodes: table.get("nodes"),
+            allowed: FailureModel { effects: listed.collect(), nodes: table.get("nodes") },
         }
-    }
-
-    pub fn may_hit(&self, node: &str) -> bool {
-        self.nodes.as_ref().is_none_or(|nodes| nodes.iter().any(|it| it == node))
     }
 }
 
@@ -149,7 +113,7 @@ pub(crate) struct Credentials {
 }
 
 impl ApiSettings {
-    fn from_plan(input: &ExtensionInput<'_>) -> Option<ApiSettings> {
+    pub(crate) fn from_plan(input: &ExtensionInput<'_>) -> Option<ApiSettings> {
         let api = &input.section;
         if input.system.is_none() {
             api.give_up();
@@ -185,8 +149,8 @@ impl ApiSettings {
         let mut calls = CallSettings::from_plan(&api.section("calls"));
         // A fix may move the call. Other faults than the saved one may be outside the failure model.
         if let Some((_, fault)) = trial.as_ref().and_then(|trial| trial.schedule.fault()) {
-            calls.effects.retain(|effect| *effect == fault.effect);
-            calls.nodes = Some(vec![fault.target().into()]);
+            calls.allowed.effects.retain(|effect| *effect == fault.effect);
+            calls.allowed.nodes = Some(vec![fault.target().into()]);
         }
         Some(ApiSettings {
             recordings,
@@ -335,7 +299,7 @@ fn read_credentials(table: &Table<'_>) -> Credentials {
     Credentials { user, password, token }
 }
 
-const SECTION: Section = Section {
+pub(crate) const SECTION: Section = Section {
     path: NAME,
     when: None,
     about: "The API that the workload `api` [tests](api.md). `assize explore` with `--openapi` or `--har` fills this section in.",
@@ -380,7 +344,7 @@ const SECTION: Section = Section {
             "early_pairs",
             "`true` or `false`",
             "`false`",
-            "tests [the first pairs](api.md#the-order-of-a-search) between the steps of learning. A search fills this in",
+            "tests [the first pairs](api.md#the-order-of-a-search) between the steps of learning, or after the first replay. A search fills this in",
         ),
         field("settle", "a duration", "\"10s\"", "how long a wrong state must remain"),
         field("rate", "a rate", "none", "the most requests a second, in place of [the usual limits](api.md#limits)"),
@@ -388,7 +352,7 @@ const SECTION: Section = Section {
     ],
 };
 
-const CALLS_SECTION: Section = Section {
+pub(crate) const CALLS_SECTION: Section = Section {
     path: "api.calls",
     when: None,
     about: "[Faults at the calls](api.md#faults-at-calls) of single requests, in virtual time. A search fills this section in.",

@@ -2,10 +2,11 @@
 
 use runner::ScriptOutcome;
 
+use crate::abort::Sent;
 use crate::confirming::verified;
 use crate::file::{ApiFile, ApiOperation, OperationKind};
 use crate::proposing::obstacles::NO_CHANGE;
-use crate::sending::channel::Sent;
+use crate::sending::TestedApp;
 use crate::session::ApiSession;
 use crate::settings::ApiSource;
 
@@ -15,8 +16,8 @@ type OperationFailure = (String, String);
 /// Reports what the session has learnt. A run does without the guesses from an OpenAPI file that do not
 /// work. It needs the operations of an API file and those that the plan names, so these must work.
 pub(crate) async fn conclude(session: &mut ApiSession, named: &[&ApiOperation]) -> Sent<()> {
-    let mut failures = dropped_operations(&session.api);
-    failures.extend(try_reads_and_deletions(session).await?);
+    let mut failures = dropped_operations(&session.app.api);
+    failures.extend(try_reads_and_deletions(&mut session.app).await?);
     session.save_record();
     let written = match &session.settings.source {
         ApiSource::File { name, text } => ApiFile::parse(name, text).map_err(String::from)?,
@@ -42,23 +43,23 @@ fn dropped_operations(api: &ApiFile) -> Vec<OperationFailure> {
 }
 
 /// Learning keeps a resource even if its list or its deletion fails.
-async fn try_reads_and_deletions(session: &mut ApiSession) -> Sent<Vec<OperationFailure>> {
-    let is_untried = |it: &ApiOperation| it.kind != OperationKind::Create && !session.api.operations.contains(it);
-    let untried = Vec::from_iter(session.api.usable_operations().filter(is_untried));
+async fn try_reads_and_deletions(app: &mut TestedApp) -> Sent<Vec<OperationFailure>> {
+    let is_untried = |it: &ApiOperation| it.kind != OperationKind::Create && !app.api.operations.contains(it);
+    let untried = Vec::from_iter(app.api.usable_operations().filter(is_untried));
     let mut failures = Vec::new();
     for operation in untried {
-        let ApiOperation { name, dropped, .. } = verified(session, operation).await?;
+        let ApiOperation { name, dropped, .. } = verified(app, operation).await?;
         failures.extend(dropped.filter(|why| why != NO_CHANGE).map(|why| (name, why)));
     }
-    session.remove_objects().await;
+    app.remove_objects().await;
     Ok(failures)
 }
 
 fn lines(session: &ApiSession, failures: &[OperationFailure]) -> Vec<String> {
-    let working = session.api.usable_operations().filter(|it| failures.iter().all(|(name, _)| *name != it.name));
+    let working = session.app.api.usable_operations().filter(|it| failures.iter().all(|(name, _)| *name != it.name));
     let mut lines = Vec::from_iter(working.map(|it| format!("works      {}: {}", it.name, it.request.endpoint())));
     lines.extend(failures.iter().map(|(name, why)| format!("fails      {name}: {why}")));
-    lines.extend(session.api.skipped.iter().map(|(endpoint, why)| format!("not tried  {endpoint}: {why}")));
+    lines.extend(session.app.api.skipped.iter().map(|(endpoint, why)| format!("not tried  {endpoint}: {why}")));
     lines.extend(session.record.notes.iter().map(|note| format!("note: {note}")));
     lines.extend(session.record.left_behind());
     lines

@@ -40,6 +40,9 @@ pub(crate) struct Trial {
     pub api_hits: Vec<CallHit>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub api_suspects: Vec<ApiSuspect>,
+    /// Whether the suspect of its case was judged, and legal.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_cleared_suspect: bool,
     /// How long it took, by the wall clock.
     pub seconds: f64,
     /// The name of its run folder, if that is kept.
@@ -156,6 +159,7 @@ impl Trial {
             api_findings: Vec::new(),
             api_hits: Vec::new(),
             api_suspects: Vec::new(),
+            has_cleared_suspect: false,
             seconds: 0.0,
             run: None,
             points: Vec::new(),

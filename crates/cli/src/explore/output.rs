@@ -32,6 +32,9 @@ impl SearchView {
             ExploreEvent::SeenWhileLearning(bug) => {
                 self.print(&format!("{clock}  seen while learning: {}; a fresh run will repeat it", printable(bug)));
             }
+            ExploreEvent::Suspect(suspect) => {
+                self.print(&format!("{clock}  suspect: {}; a fresh run will decide", printable(suspect)));
+            }
             ExploreEvent::Replayed(lines) => lines.iter().for_each(|line| self.print(&printable(line))),
             ExploreEvent::Progress(summary) => self.line.show(|| format!("{clock}  {}", status(summary))),
             ExploreEvent::Saved(failure) => {
@@ -91,7 +94,7 @@ pub fn print_summary(summary: &ExploreSummary) {
 
 fn print_failure(failure: &Failure) {
     println!("\n{}", printable(&failure.what_happened));
-    let picture = failure.picture_text();
+    let picture = if failure.brief.is_empty() { failure.picture_text() } else { failure.brief.clone() };
     if !picture.is_empty() {
         println!();
         print_indented(&picture);
@@ -102,6 +105,10 @@ fn print_failure(failure: &Failure) {
     println!("  to keep it as a regression test, commit a copy of {files}");
     if let Some(script) = &failure.script {
         println!("  without assize: python3 {}", shell_word(script));
+    }
+    if !failure.brief.is_empty() {
+        println!("  all of it, for its maintainer: {}", failure.report);
+        return;
     }
     println!("\n  {} ({} of the runs)", printable(&failure.headline), failure.runs);
     let is_new = |line: &&String| !picture.contains(line) && !failure.headline.starts_with(*line);

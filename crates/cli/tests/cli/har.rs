@@ -87,22 +87,45 @@ fn a_search_reaches_no_socket_that_its_nodes_have_not_made() {
     assert!(owners.accept().is_err(), "the search has connected");
 }
 
-#[test]
-#[ignore = "slow: cargo xtask test"]
-fn a_finding_is_confirmed_without_undo_in_spite_of_random_keys() {
-    testkit::require!(virtual time);
-    testkit::require!(&["pg_createcluster", "/usr/lib/python3/dist-packages/psycopg2"]);
+fn recorded_invoices() -> Bench {
     let bench = Bench::outside_checkout();
     std::fs::set_permissions(bench.path(""), Permissions::from_mode(0o755)).unwrap();
     bench.write("plan.toml", POSTGRES_PLAN);
     bench.write("invoices.py", include_str!("har_rows.py"));
     let walk = ["/usr/bin/python3", "invoices.py", "walk", "{addr}"];
     bench.assize(&[&["run", "plan.toml", "--record", "walk.har", "--"], &walk[..]].concat()).expect(0);
+    bench
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn a_search_passes_without_a_write_only_once_its_printed_line_accepts_that() {
+    testkit::require!(virtual time);
+    testkit::require!(&["pg_createcluster", "/usr/lib/python3/dist-packages/psycopg2"]);
+    let bench = recorded_invoices();
+    let line = r#"untested = ["POST /pay/?"]"#;
+    explore(&bench, "pays-outside", &["--jobs=1"]).expect(2).says(&[
+        "undecided: `POST /pay/?` was not tested",
+        "it needs an outside host",
+        line,
+    ]);
+    bench.write("api.toml", line);
+    explore(&bench, "pays-outside", &["--jobs=1", "--har=api.toml"])
+        .expect(0)
+        .says(&["not tested, as the API file accepts: POST /pay/?"]);
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn a_finding_is_confirmed_without_undo_in_spite_of_random_keys() {
+    testkit::require!(virtual time);
+    testkit::require!(&["pg_createcluster", "/usr/lib/python3/dist-packages/psycopg2"]);
+    let bench = recorded_invoices();
     let quick = ["--times=6", "--jobs=1", "--until-invalid", "--set=api.settle=1s", "--set=recovery.timeout=2s"];
     let search = ["explore", "plan.toml", "--har", "walk.har", "--set=system.env.TRAIT=racy"];
     // The page also has a PIN, which differs after each start.
     bench.assize(&[search, quick].concat()).expect(1).says(&[
-        "twice at once leaves wrong rows in `payments`",
+        "suspect: `POST /pay/?` twice at once leaves wrong rows in `payments`",
         "at once: \"2 paid\"\n",
         "A then B: \"1 paid\"\n",
     ]);

@@ -1,6 +1,7 @@
 """Invoices with random keys in PostgreSQL: `serve IP PORT STORE_PORT`, or a user's `walk ADDRESS`."""
 
 import os
+import socket
 import sys
 import threading
 import time
@@ -32,6 +33,8 @@ def sql(statement, *values):
 
 
 def pay(invoice):
+    if TRAIT == "pays-outside":
+        socket.create_connection(("pay.example.test", 443), timeout=1)
     if invoice in known_as_paid or sql("SELECT 1 FROM payments WHERE invoice = %s", invoice):
         return
     time.sleep(0.02)

@@ -2,57 +2,58 @@
 
 use serde_json::Value;
 
+use crate::abort::{Sent, attempt};
 use crate::file::template::{field_at, plain_text};
 use crate::file::{ApiResource, SuccessField};
 use crate::judging::answers::ApiResponse;
 use crate::judging::model::SetId;
-use crate::sending::channel::{Sent, attempt};
+use crate::sending::TestedApp;
 use crate::sending::objects::{self, ApiObject};
-use crate::session::ApiSession;
 
 /// Fits a signed 32-bit column, and is beyond the rows of a test server.
 pub(super) const UNUSED_NUMBER: u64 = 2_000_000_011;
 
 /// Reads an object and one that does not exist. Sets the resource's `missing`, and the file's `success`.
-pub(super) async fn learn(session: &mut ApiSession, index: usize, (set, object): &(SetId, ApiObject)) -> Sent<()> {
-    let resource = session.api.resources[index].clone();
+pub(super) async fn learn(app: &mut TestedApp, index: usize, (set, object): &(SetId, ApiObject)) -> Sent<()> {
+    let resource = app.api.resources[index].clone();
     let absent = resource.key_field().and_then(|key| absent_like(object, key));
     let (Some(read), Some(absent)) = (&resource.read, absent) else { return Ok(()) };
     let mut responses = Vec::new();
     for object in [object, &absent] {
-        let request = objects::fill_for(session, *set, Some(object), read)?;
-        responses.push(session.client.send(&format!("look for the {}", resource.name), &request).await?);
+        let request = objects::fill_for(app, *set, Some(object), read)?;
+        responses.push(app.client.send(&format!("look for the {}", resource.name), &request).await?);
     }
     let [found, missing] = &mut responses[..] else { unreachable!("two were sent") };
     if !found.is_success() || missing.is_inconclusive() {
         return Ok(());
     }
-    if missing.is_success() && session.api.success.is_none() {
-        let marker = object.marker.as_deref().unwrap_or(&session.objects.tag(*set)).to_string();
-        session.api.success = SuccessField::infer(&[&found.json, &object.answer], &missing.json, &marker);
-        session.client.success.clone_from(&session.api.success);
-        session.client.interpret(missing);
+    if missing.is_success() && app.api.success.is_none() {
+        let marker = object.marker.as_deref().unwrap_or(&app.objects.tag(*set)).to_string();
+        app.api.success = SuccessField::infer(&[&found.json, &object.answer], &missing.json, &marker);
+        app.client.success.clone_from(&app.api.success);
+        app.client.interpret(missing);
     }
     if is_told_apart(found, missing) {
-        session.api.resources[index].missing = missing.outline();
+        app.api.resources[index].missing = missing.outline();
     }
     Ok(())
 }
 
 /// For a file that does not say it: one object of the first resource shows it for all.
-pub(crate) async fn learn_if_unknown(session: &mut ApiSession) -> Sent<()> {
-    let resources = &session.api.resources;
+pub(crate) async fn learn_if_unknown(app: &mut TestedApp) -> Sent<()> {
+    let resources = &app.api.resources;
     let is_readable = |it: &ApiResource| it.dropped.is_none() && it.read.is_some() && !it.is_profile();
     let Some(index) = resources.iter().position(is_readable) else { return Ok(()) };
-    if session.api.success.is_some() || resources.iter().any(|resource| !resource.missing.is_empty()) {
+    if app.api.success.is_some() || resources.iter().any(|resource| !resource.missing.is_empty()) {
         return Ok(());
     }
-    if let Ok(sample) = attempt(super::resources::create_sample(session, &resources[index].clone()).await)? {
-        drop(attempt(learn(session, index, &sample).await)?);
+    let resource = resources[index].clone();
+    if let Ok(sample) = attempt(super::resources::create_sample(app, &resource).await)? {
+        drop(attempt(learn(app, index, &sample).await)?);
     }
-    let missing = session.api.resources[index].missing.clone();
-    session.api.resources.iter_mut().for_each(|resource| resource.missing.clone_from(&missing));
-    session.remove_objects().await;
+    let missing = app.api.resources[index].missing.clone();
+    app.api.resources.iter_mut().for_each(|resource| resource.missing.clone_from(&missing));
+    app.remove_objects().await;
     Ok(())
 }
 

@@ -5,6 +5,7 @@ use openapi::paths::ends_in_parameter;
 use super::lookups::{ObjectSearch, Sample};
 use super::outcomes::WriteOutcome;
 use super::{Learner, operations, resources};
+use crate::abort::{Sent, attempt};
 use crate::file::ApiResource;
 use crate::file::template::RequestTemplate;
 use crate::proposing::bodies::BodyMaker;
@@ -15,7 +16,7 @@ use crate::proposing::paths::{FixedParent, ItemAddress, PathMap, title};
 use crate::proposing::repairs::{Refusal, RequestAttempts, sendable};
 use crate::proposing::topics::PathVerb;
 use crate::proposing::{bindings, links};
-use crate::sending::channel::{Sent, attempt};
+use crate::sending::TestedApp;
 use crate::sending::objects;
 use crate::session::ApiSession;
 
@@ -58,14 +59,14 @@ pub(super) async fn learn(
         let names_object =
             is_below_object || (learner.map.policy.is_disposable() && !resource.create.resource_names().is_empty());
         // It may still work as an action.
-        if names_object && !session.objects.is_unremovable(&resource.name) {
+        if names_object && !session.app.objects.is_unremovable(&resource.name) {
             continue;
         }
         if creation.has_item || !learner.map.policy.is_disposable() {
             learner.settled.insert(title(creation.endpoint));
         }
-        let name = session.api.unused_name(&resource.name);
-        session.api.resources.push(ApiResource { copy_of: None, ..resource.copy(name) });
+        let name = session.app.api.unused_name(&resource.name);
+        session.app.api.resources.push(ApiResource { copy_of: None, ..resource.copy(name) });
     }
     Ok(())
 }
@@ -74,43 +75,43 @@ impl<'e> PendingCreation<'e> {
     /// Does nothing unless it has new requests.
     async fn take_turn(&mut self, session: &mut ApiSession, learner: &mut Learner<'e>) -> Sent<()> {
         let (map, endpoint) = (&learner.map, self.creation.endpoint);
-        let has_left_objects = self.failed.as_ref().is_some_and(|it| session.objects.is_unremovable(&it.name));
+        let has_left_objects = self.failed.as_ref().is_some_and(|it| session.app.objects.is_unremovable(&it.name));
         if has_left_objects || self.turns.len() == MAX_TURNS {
             return Ok(());
         }
-        let drafts = creations::drafts(&session.api, map, &self.creation);
-        let guessed = drafts.first().map(|first| links::combinations(&session.api, map, first)).unwrap_or_default();
+        let drafts = creations::drafts(&session.app.api, map, &self.creation);
+        let guessed = drafts.first().map(|first| links::combinations(&session.app.api, map, first)).unwrap_or_default();
         let requests = Vec::from_iter(drafts.iter().chain(&guessed).flat_map(|draft| sendable(map, draft)));
         if requests.is_empty() || self.turns.contains(&requests) {
             let obstacle = drafts.first().and_then(|first| sendable(map, first).err());
             obstacle.into_iter().for_each(|why| learner.outcomes.set(endpoint, WriteOutcome::Skipped(why)));
             return Ok(());
         }
-        let mut resource = creations::untried_resource(&session.api, map, endpoint, &requests[0]);
+        let mut resource = creations::untried_resource(&session.app.api, map, endpoint, &requests[0]);
         self.turns.push(requests);
-        if attempt(is_occupied(session, map, &drafts[0]).await)? == Ok(true) {
+        if attempt(is_occupied(&mut session.app, map, &drafts[0]).await)? == Ok(true) {
             return Ok(());
         }
 
-        let known = session.api.resources.len();
+        let known = session.app.api.resources.len();
         let channel = session.channel.clone();
         let is_attached = session.settings.is_attached;
         let learning = learn_one(session, learner, self.creation, drafts, &mut resource);
         // Its objects cannot be removed from a running server before their paths are known.
         let learnt = if is_attached { channel.uninterrupted(learning).await } else { learning.await };
         let mut result = attempt(learnt)?.unwrap_or_else(|why| Err(Obstacle::Refused(why)));
-        session.remove_objects().await;
-        if result.is_ok() && must_not_fill(session, &learner.map, &resource.name) {
-            resource = session.api.resources[known].clone();
+        session.app.remove_objects().await;
+        if result.is_ok() && must_not_fill(&session.app, &learner.map, &resource.name) {
+            resource = session.app.api.resources[known].clone();
             result = Err(Obstacle::Unremovable);
         }
         if result.is_err() {
-            learner.forget(session, known);
+            learner.forget(&mut session.app, known);
         }
         learner.stop_at_harm(session, &title(endpoint), |api| api.resources.truncate(known)).await?;
         match result {
             Ok(()) => {
-                learner.count_resource(&session.api.resources[known], endpoint);
+                learner.count_resource(&session.app.api.resources[known], endpoint);
                 operations::learn_updates(session, learner, &resource.name).await?;
             }
             Err(why) => {
@@ -123,22 +124,21 @@ impl<'e> PendingCreation<'e> {
 }
 
 /// Whether a read shows something at the path of a write, which that would then overwrite.
-async fn is_occupied(session: &mut ApiSession, map: &PathMap<'_>, draft: &RequestDraft<'_>) -> Sent<bool> {
+async fn is_occupied(app: &mut TestedApp, map: &PathMap<'_>, draft: &RequestDraft<'_>) -> Sent<bool> {
     let path = &draft.endpoint.path;
-    let read =
-        map.find("GET", path).and_then(|it| BodyMaker::new(&session.api, map).request(it, &draft.path, None).ok());
+    let read = map.find("GET", path).and_then(|it| BodyMaker::new(&app.api, map).request(it, &draft.path, None).ok());
     let Some(read) = read.filter(|read| read.resource_names().is_empty()) else { return Ok(false) };
-    objects::find_existing(session, &read).await?;
-    let set = session.objects.new_set();
-    let read = objects::fill_for(session, set, None, &read)?;
-    let found = session.client.send("look before creating", &read).await?;
-    let is_echo = ends_in_parameter(path) && found.text.contains(&session.objects.tag(set));
+    objects::find_existing(app, &read).await?;
+    let set = app.objects.new_set();
+    let read = objects::fill_for(app, set, None, &read)?;
+    let found = app.client.send("look before creating", &read).await?;
+    let is_echo = ends_in_parameter(path) && found.text.contains(&app.objects.tag(set));
     Ok(found.is_success() && !is_echo && creations::would_overwrite(draft.endpoint, &found.json))
 }
 
 /// An API that deletes nothing is tested all the same, until the limit of objects that are left.
-fn must_not_fill(session: &ApiSession, map: &PathMap<'_>, resource: &str) -> bool {
-    session.objects.is_unremovable(resource) && map.endpoints.iter().any(|it| map.verb(it) == Some(PathVerb::Delete))
+fn must_not_fill(app: &TestedApp, map: &PathMap<'_>, resource: &str) -> bool {
+    app.objects.is_unremovable(resource) && map.endpoints.iter().any(|it| map.verb(it) == Some(PathVerb::Delete))
 }
 
 /// Tries the requests in turn, until two objects are created and read back. `untried` gets the request
@@ -155,16 +155,16 @@ async fn learn_one<'e>(
     let mut repairs = 0;
     let mut unused_parents = None;
     let mut always_crashes = true;
-    while let Some((draft, create)) = attempts.next(&session.api, &learner.map) {
+    while let Some((draft, create)) = attempts.next(&session.app.api, &learner.map) {
         let resource = ApiResource { name: untried.name.clone(), create: create.clone(), ..ApiResource::default() };
-        let response = match resources::try_samples(session, &resource, &mut unused_parents).await? {
+        let response = match resources::try_samples(&mut session.app, &resource, &mut unused_parents).await? {
             Err(response) => response,
             Ok(samples) => {
                 let mut search = ObjectSearch { map: &learner.map, creation, draft: draft.clone(), samples, resource };
-                let address = search.find(session).await?;
-                session.record.set_server_error(&create, None);
+                let address = search.find(&mut session.app).await?;
+                session.app.results.set_server_error(&create, None);
                 if is_resource(&search, address.as_ref()) {
-                    let found = resources::FoundResource::new(session, search, address).await?;
+                    let found = resources::FoundResource::new(&mut session.app, search, address).await?;
                     return resources::add(session, learner, found).await.map(Ok);
                 }
                 if !is_refusal(&search) {
@@ -174,16 +174,16 @@ async fn learn_one<'e>(
                         break;
                     }
                     attempts.note_lost_text(&learner.map);
-                    session.remove_objects().await;
+                    session.app.remove_objects().await;
                     continue;
                 }
-                search.samples.iter().for_each(|(set, _)| session.objects.discard(*set, &untried.name));
+                search.samples.iter().for_each(|(set, _)| session.app.objects.discard(*set, &untried.name));
                 refusal_with_200(&search.samples[0])
             }
         };
         always_crashes &= response.status >= 500;
-        session.record.set_server_error(&create, always_crashes.then_some(response.status));
-        attempts.note_refusal(&session.api, &learner.map, &draft, &response);
+        session.app.results.set_server_error(&create, always_crashes.then_some(response.status));
+        attempts.note_refusal(&session.app.api, &learner.map, &draft, &response);
         // The one with the most repairs has come furthest.
         if failure.is_none() || draft.refused.len() > repairs {
             repairs = draft.refused.len();
@@ -191,7 +191,7 @@ async fn learn_one<'e>(
             untried.create = create;
         }
         if unused_parents.is_none() {
-            session.remove_objects().await;
+            session.app.remove_objects().await;
         }
     }
     Ok(Err(failure.or(attempts.obstacle).unwrap_or(Obstacle::NoOwnObject)))

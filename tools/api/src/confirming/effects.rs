@@ -1,18 +1,19 @@
 //! Sends one operation alone to fresh objects, and sees what it changes.
 
 use super::versions::IF_MATCH;
+use crate::abort::{Sent, attempt};
 use crate::file::template::{ETAG, LOGIN_ID, RequestTemplate};
 use crate::file::{ApiOperation, OperationKind};
 use crate::judging::answers::ApiResponse;
 use crate::judging::model::SetId;
 use crate::judging::state::{ApiState, FOUND, FieldId, TAG};
-use crate::observing::rows;
+use crate::judging::view::ViewKind;
 use crate::observing::views::{self, StateView};
 use crate::proposing::obstacles::NO_CHANGE;
 use crate::proposing::repairs::Refusal;
-use crate::sending::channel::{Sent, attempt};
+use crate::sending::TestedApp;
 use crate::sending::objects::{self, ACCEPTED_WAIT, PRECONDITION_REQUIRED};
-use crate::session::ApiSession;
+use crate::sending::rows;
 
 const MAX_CHANGES: usize = 8;
 
@@ -33,8 +34,8 @@ pub(super) struct UnchangedObjects {
 }
 
 /// The operation with what it changes, or with why it is dropped.
-pub(crate) async fn verified(session: &mut ApiSession, mut operation: ApiOperation) -> Sent<ApiOperation> {
-    operation.dropped = match try_alone(session, &mut operation, &mut None).await? {
+pub(crate) async fn verified(app: &mut TestedApp, mut operation: ApiOperation) -> Sent<ApiOperation> {
+    operation.dropped = match try_alone(app, &mut operation, &mut None).await? {
         Effect::Changed => None,
         Effect::Unseen => Some(NO_CHANGE.into()),
         Effect::Refused(refusal) => Some(refusal.description),
@@ -45,14 +46,14 @@ pub(crate) async fn verified(session: &mut ApiSession, mut operation: ApiOperati
 
 /// Adds `If-Match` if the server asks for it.
 pub(super) async fn try_alone(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     operation: &mut ApiOperation,
     unchanged: &mut Option<UnchangedObjects>,
 ) -> Sent<Effect> {
     loop {
-        let effect = attempt(send_and_compare(session, operation, unchanged).await)?.unwrap_or_else(Effect::Failed);
+        let effect = attempt(send_and_compare(app, operation, unchanged).await)?.unwrap_or_else(Effect::Failed);
         let status = if let Effect::Refused(refusal) = &effect { Some(refusal.status) } else { None };
-        session.record.set_server_error(&operation.request, status.filter(|status| *status >= 500));
+        app.results.set_server_error(&operation.request, status.filter(|status| *status >= 500));
         if status != Some(PRECONDITION_REQUIRED) || operation.request.has(ETAG) {
             return Ok(effect);
         }
@@ -62,60 +63,60 @@ pub(super) async fn try_alone(
 
 /// Looks in further reads, and then in the rows of the database. The operation keeps those that change.
 pub(super) async fn find_hidden_effect(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     operation: &mut ApiOperation,
     reads: Vec<RequestTemplate>,
 ) -> Sent<bool> {
     let views = Vec::from_iter(reads.iter().map(StateView::plain));
-    let changed = attempt(changed_views(session, operation, views).await)?.unwrap_or_default();
+    let changed = attempt(changed_views(app, operation, views).await)?.unwrap_or_default();
     if changed.is_empty() {
-        let tables = attempt(rows::tables(session).await)?.unwrap_or_default();
+        let tables = attempt(rows::tables(app).await)?.unwrap_or_default();
         let views = Vec::from_iter(tables.iter().map(|table| StateView::rows(table)));
-        let changed = attempt(changed_views(session, operation, views).await)?.unwrap_or_default();
+        let changed = attempt(changed_views(app, operation, views).await)?.unwrap_or_default();
         operation.tables = changed.into_iter().filter_map(|view| view.table).collect();
         if operation.tables.is_empty() {
             return Ok(false);
         }
     }
     operation.reads.extend(changed.into_iter().take(1).map(|view| view.request));
-    Ok(matches!(try_alone(session, operation, &mut None).await?, Effect::Changed))
+    Ok(matches!(try_alone(app, operation, &mut None).await?, Effect::Changed))
 }
 
 /// A field that also changes without the operation does not count.
 async fn changed_views(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     operation: &ApiOperation,
     mut views: Vec<StateView>,
 ) -> Sent<Vec<StateView>> {
     if views.is_empty() {
         return Ok(views);
     }
-    let set = objects::prepare(session, std::slice::from_ref(operation)).await?;
-    let first = views::observe(session, set, &views).await?;
-    let before = views::observe(session, set, &views).await?;
-    let filled = objects::fill(session, set, operation, 0).await?;
-    objects::send(session, set, operation, &filled).await?.success(&operation.request)?;
+    let set = objects::prepare(app, std::slice::from_ref(operation)).await?;
+    let first = views::observe(app, set, &views).await?;
+    let before = views::observe(app, set, &views).await?;
+    let filled = objects::fill(app, set, operation, 0).await?;
+    objects::send(app, set, operation, &filled).await?.success(&operation.request)?;
     let masks = first.unstable_fields(&before).into_iter().collect();
-    let changes = views::observe(session, set, &views).await?.differences(&before, &masks);
+    let changes = views::observe(app, set, &views).await?.differences(&before, &masks);
     views.retain(|view| changes.iter().any(|field| field.view == view.name));
     Ok(views)
 }
 
 /// If it changed the objects of another trial, the checks of that would go wrong.
-pub(super) async fn spares_other_objects(session: &mut ApiSession, operation: &ApiOperation) -> Sent<bool> {
+pub(super) async fn spares_other_objects(app: &mut TestedApp, operation: &ApiOperation) -> Sent<bool> {
     let operations = std::slice::from_ref(operation);
-    let views = views::for_operations(&session.api, operations);
-    let bystanders = views::prepare(session, operations, &views).await?;
-    let set = objects::prepare(session, operations).await?;
-    let before = views::observe(session, bystanders, &views).await?;
-    let filled = objects::fill(session, set, operation, 0).await?;
-    objects::send(session, set, operation, &filled).await?.success(&operation.request)?;
-    let after = views::observe(session, bystanders, &views).await?;
-    Ok(after.differences(&before, &session.new_model().masks).is_empty())
+    let views = views::for_operations(&app.api, operations);
+    let bystanders = views::prepare(app, operations, &views).await?;
+    let set = objects::prepare(app, operations).await?;
+    let before = views::observe(app, bystanders, &views).await?;
+    let filled = objects::fill(app, set, operation, 0).await?;
+    objects::send(app, set, operation, &filled).await?.success(&operation.request)?;
+    let after = views::observe(app, bystanders, &views).await?;
+    Ok(after.differences(&before, &app.masks()).is_empty())
 }
 
 async fn send_and_compare(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     operation: &mut ApiOperation,
     unchanged: &mut Option<UnchangedObjects>,
 ) -> Sent<Effect> {
@@ -124,33 +125,33 @@ async fn send_and_compare(
         return Err("it may lock the user out of the object, so it is sent only with a `before`".into());
     }
     let operations = std::slice::from_ref(operation);
-    let views = views::for_operations(&session.api, operations);
-    let list = session.api.resource(&operation.resource).filter(|it| it.read.is_some()).and_then(|it| it.list.as_ref());
+    let views = views::for_operations(&app.api, operations);
+    let list = app.api.resource(&operation.resource).filter(|it| it.read.is_some()).and_then(|it| it.list.as_ref());
     let list_views =
         Vec::from_iter(views.iter().filter(|view| Some(&view.request) == list).map(|view| view.name.clone()));
-    let key = Vec::from_iter(views.iter().map(|view| &view.name).chain(&operation.before).cloned());
+    let key = Vec::from_iter(views.iter().map(|view| view.name.to_string()).chain(operation.before.iter().cloned()));
     let before = match unchanged.take().filter(|objects| objects.key == key) {
         Some(objects) => objects,
         None => {
-            session.remove_objects().await;
-            let set = views::prepare(session, operations, &views).await?;
-            UnchangedObjects { set, state: views::observe(session, set, &views).await?, key }
+            app.remove_objects().await;
+            let set = views::prepare(app, operations, &views).await?;
+            UnchangedObjects { set, state: views::observe(app, set, &views).await?, key }
         }
     };
-    let filled = objects::fill(session, before.set, operation, 0).await?;
-    let response = objects::send(session, before.set, operation, &filled).await?;
+    let filled = objects::fill(app, before.set, operation, 0).await?;
+    let response = objects::send(app, before.set, operation, &filled).await?;
     if !response.is_success() && response.status != 303 {
         *unchanged = (!response.is_uncertain).then_some(before);
         return Ok(Effect::Refused(Refusal::new(&response, &filled.request)));
     }
     if response.status == 202 {
-        session.channel.sleep(ACCEPTED_WAIT).await?;
+        app.channel.sleep(ACCEPTED_WAIT).await?;
     }
-    let after = views::observe(session, before.set, &views).await?;
+    let after = views::observe(app, before.set, &views).await?;
     if operation.kind == OperationKind::Update {
-        require_object(session, operation, &before, &after, &response).await?;
+        require_object(app, operation, &before, &after, &response).await?;
     }
-    let differences = after.differences(&before.state, &session.new_model().masks);
+    let differences = after.differences(&before.state, &app.masks());
     // The list only repeats the object, unless a cache hides the change there.
     let (in_list, others): (Vec<_>, Vec<_>) = differences.into_iter().partition(|id| list_views.contains(&id.view));
     operation.changes = outermost(if others.is_empty() { &in_list } else { &others });
@@ -165,29 +166,30 @@ async fn send_and_compare(
 
 /// After an update, the object must still be at its path, and be recognisable as the run's own.
 async fn require_object(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     update: &ApiOperation,
     before: &UnchangedObjects,
     after: &ApiState,
     response: &ApiResponse,
 ) -> Sent<()> {
     let (set, resource) = (before.set, &update.resource);
-    if after.view(resource).is_none() || after.has_status(&format!("new {resource}"), FOUND) {
+    let object = ViewKind::Read.of(resource);
+    if after.view(&object).is_none() || after.has_status(&object.of_results(), FOUND) {
         return Ok(());
     }
-    if !after.has_status(resource, FOUND) {
-        objects::follow_move(session, set, resource, response);
-        let view = Vec::from_iter(session.api.resource(resource).and_then(StateView::item));
-        if !views::observe(session, set, &view).await?.has_status(resource, FOUND) {
-            let tag = session.objects.tag(set);
-            session.objects.leave_behind(format!("perhaps the {resource} `{tag}…`, after `{}`", update.name));
+    if !after.has_status(&object, FOUND) {
+        objects::follow_move(app, set, resource, response);
+        let view = Vec::from_iter(app.api.resource(resource).and_then(StateView::item));
+        if !views::observe(app, set, &view).await?.has_status(&object, FOUND) {
+            let tag = app.objects.tag(set);
+            app.objects.leave_behind(format!("perhaps the {resource} `{tag}…`, after `{}`", update.name));
         }
         return Err("afterwards the object cannot be read at its path".into());
     }
     let has_tag =
-        |state: &ApiState| state.view(resource).into_iter().flatten().flat_map(|(_, it)| it).any(|it| it.contains(TAG));
+        |state: &ApiState| state.view(&object).into_iter().flatten().flat_map(|(_, it)| it).any(|it| it.contains(TAG));
     if has_tag(&before.state) && !has_tag(after) {
-        session.objects.forget_marker(set, resource);
+        app.objects.forget_marker(set, resource);
         return Err("it clears the text by which the run knows its object".into());
     }
     Ok(())

@@ -5,27 +5,27 @@ use openapi::paths::{ends_in_parameter, parameters};
 use openapi::{Endpoint, is_id};
 use serde_json::Value;
 
+use crate::abort::Sent;
 use crate::file::ExistingParent;
 use crate::file::template::{EXISTING, LOGIN_ID, RequestTemplate, scalar_fields};
 use crate::judging::lists::entries;
 use crate::proposing::bodies::BodyMaker;
 use crate::proposing::creations::parent_lists;
 use crate::proposing::paths::{FixedParent, GENERIC_NAMES, PathMap, USER_WORDS};
-use crate::sending::channel::Sent;
+use crate::sending::TestedApp;
 use crate::sending::objects;
-use crate::session::ApiSession;
 
 /// A further segment that would be a parameter.
 const ITEM: &str = "/{}";
 
 /// Adds them to the map. Returns those of collections that have a creation, for when that does not work.
-pub(super) async fn learn(session: &mut ApiSession, map: &mut PathMap<'_>) -> Sent<Vec<FixedParent>> {
-    for (name, id) in session.settings.ids.clone() {
+pub(super) async fn learn(app: &mut TestedApp, map: &mut PathMap<'_>) -> Sent<Vec<FixedParent>> {
+    for (name, id) in app.client.settings.ids.clone() {
         let noun = map.vocabulary.referred_noun(&name);
-        let id = add_to_file(session, &noun, ExistingParent::Given(id));
+        let id = add_to_file(app, &noun, ExistingParent::Given(id));
         map.fixed_parents.push(FixedParent { item_path: String::new(), noun, id });
     }
-    let users = own_user(session, map).await?;
+    let users = own_user(app, map).await?;
     map.fixed_parents.extend(users);
     let mut fallbacks = Vec::new();
     for list in parent_lists(map) {
@@ -33,30 +33,30 @@ pub(super) async fn learn(session: &mut ApiSession, map: &mut PathMap<'_>) -> Se
         if map.fixed_parents.iter().any(|parent| parent.noun == *noun) {
             continue;
         }
-        let parent = from_list(session, map, list).await?;
+        let parent = from_list(app, map, list).await?;
         if map.find("POST", &list.path).is_some() { fallbacks.extend(parent) } else { map.fixed_parents.extend(parent) }
     }
     Ok(fallbacks)
 }
 
 /// Returns its placeholder.
-fn add_to_file(session: &mut ApiSession, noun: &str, parent: ExistingParent) -> String {
+fn add_to_file(app: &mut TestedApp, noun: &str, parent: ExistingParent) -> String {
     let mut name = noun.replace(|it: char| !it.is_ascii_alphanumeric(), "_");
-    while session.api.existing.contains_key(&name) {
+    while app.api.existing.contains_key(&name) {
         name.push('_');
     }
-    session.api.existing.insert(name.clone(), parent);
+    app.api.existing.insert(name.clone(), parent);
     format!("{{{EXISTING}{name}}}")
 }
 
 /// Each path that returns the user for their name or id, and the fields like `user_id`.
-async fn own_user(session: &mut ApiSession, map: &PathMap<'_>) -> Sent<Vec<FixedParent>> {
-    let Some(name) = session.client.user_name("").map(String::from) else { return Ok(Vec::new()) };
-    let own_id = session.client.own_id("").map(|_| format!("{{{LOGIN_ID}}}"));
+async fn own_user(app: &mut TestedApp, map: &PathMap<'_>) -> Sent<Vec<FixedParent>> {
+    let Some(name) = app.client.user_name("").map(String::from) else { return Ok(Vec::new()) };
+    let own_id = app.client.own_id("").map(|_| format!("{{{LOGIN_ID}}}"));
     let by_noun =
         |noun: &&str| Some(FixedParent { item_path: String::new(), noun: noun.to_string(), id: own_id.clone()? });
     let mut parents = Vec::from_iter(["user", "owner", "author", "assignee"].iter().filter_map(by_noun));
-    let sign_up = session.api.login.sign_up.as_ref().and_then(|it| map.find("POST", it.bare_path()));
+    let sign_up = app.api.login.sign_up.as_ref().and_then(|it| map.find("POST", it.bare_path()));
     let is_of_users = |it: &&Endpoint| {
         let noun = &map.topic(it).noun;
         let has_noun = USER_WORDS.contains(&noun.as_str()) || sign_up.is_some_and(|it| map.topic(it).noun == *noun);
@@ -64,10 +64,10 @@ async fn own_user(session: &mut ApiSession, map: &PathMap<'_>) -> Sent<Vec<Fixed
     };
     for read in map.endpoints.iter().filter(is_of_users) {
         for id in own_id.iter().cloned().chain(["{login}".to_string()]) {
-            let Ok(request) = BodyMaker::new(&session.api, map).request(read, std::slice::from_ref(&id), None) else {
+            let Ok(request) = BodyMaker::new(&app.api, map).request(read, std::slice::from_ref(&id), None) else {
                 break;
             };
-            let found = send(session, &request).await?.unwrap_or_default();
+            let found = send(app, &request).await?.unwrap_or_default();
             if scalar_fields(&found).iter().any(|(_, value)| *value == name) {
                 parents.push(FixedParent { item_path: read.path.clone(), noun: map.topic(read).noun.clone(), id });
                 break;
@@ -77,9 +77,9 @@ async fn own_user(session: &mut ApiSession, map: &PathMap<'_>) -> Sent<Vec<Fixed
     Ok(parents)
 }
 
-async fn from_list(session: &mut ApiSession, map: &PathMap<'_>, endpoint: &Endpoint) -> Sent<Option<FixedParent>> {
-    let Ok(list) = BodyMaker::new(&session.api, map).request(endpoint, &[], None) else { return Ok(None) };
-    let found = send(session, &list).await?.unwrap_or_default();
+async fn from_list(app: &mut TestedApp, map: &PathMap<'_>, endpoint: &Endpoint) -> Sent<Option<FixedParent>> {
+    let Ok(list) = BodyMaker::new(&app.api, map).request(endpoint, &[], None) else { return Ok(None) };
+    let found = send(app, &list).await?.unwrap_or_default();
     let entry = match entries(&found).map(Vec::as_slice) {
         Some([only]) => only,
         // On a shared system, one of several would be somebody's.
@@ -94,12 +94,12 @@ async fn from_list(session: &mut ApiSession, map: &PathMap<'_>, endpoint: &Endpo
     let ids = scalar_fields(entry).into_iter().map(|(field, _)| field).filter(|field| is_id(field));
     let Some(field) = usual.chain(ids).find(|field| entry.get(field).is_some()) else { return Ok(None) };
     let noun = map.topic(endpoint).noun.clone();
-    let id = add_to_file(session, &noun, ExistingParent::Listed { list, field });
+    let id = add_to_file(app, &noun, ExistingParent::Listed { list, field });
     Ok(Some(FixedParent { item_path, noun, id }))
 }
 
-async fn send(session: &mut ApiSession, read: &RequestTemplate) -> Sent<Option<Value>> {
-    let Ok(read) = objects::fill_for(session, Default::default(), None, read) else { return Ok(None) };
-    let response = session.client.send("look for a parent", &read).await?;
+async fn send(app: &mut TestedApp, read: &RequestTemplate) -> Sent<Option<Value>> {
+    let Ok(read) = objects::fill_for(app, Default::default(), None, read) else { return Ok(None) };
+    let response = app.client.send("look for a parent", &read).await?;
     Ok(response.is_success().then_some(response.json))
 }

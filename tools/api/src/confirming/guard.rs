@@ -3,10 +3,10 @@
 
 use serde_json::Value;
 
+use crate::abort::Sent;
 use crate::file::template::RequestTemplate;
 use crate::judging::existing::{self, ExistingChange};
 use crate::judging::lists::entries;
-use crate::sending::channel::Sent;
 use crate::sending::client::ApiClient;
 
 /// Each is read again after every kind of write.

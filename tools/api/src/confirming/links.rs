@@ -4,6 +4,7 @@
 //! show the object's text, or the object must change, or the request must fail once the object is deleted.
 
 use super::answers::UNUSED_NUMBER;
+use crate::abort::{Sent, attempt};
 use crate::file::template::RequestTemplate;
 use crate::file::{ApiOperation, ApiResource};
 use crate::judging::answers::ApiResponse;
@@ -14,30 +15,29 @@ use crate::proposing::drafts::{RequestDraft, RequestInput, element, shaped_like}
 use crate::proposing::links::{guesses, open_inputs};
 use crate::proposing::operations::unsent_inputs;
 use crate::proposing::paths::{GENERIC_NAMES, PathMap, ROLES};
-use crate::sending::channel::{Sent, attempt};
+use crate::sending::TestedApp;
 use crate::sending::objects;
-use crate::session::ApiSession;
 
 const MAX_OPTIONAL_INPUTS: usize = 3;
 
 /// Puts the right object into each open input of a request that works, and takes wrong guesses out.
 pub(super) async fn correct(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     map: &mut PathMap<'_>,
     operation: &ApiOperation,
     draft: &mut RequestDraft<'_>,
 ) -> Sent<()> {
-    for input in open_inputs(&session.api, map, draft) {
-        let maker = BodyMaker::for_draft(&session.api, map, draft);
+    for input in open_inputs(&app.api, map, draft) {
+        let maker = BodyMaker::for_draft(&app.api, map, draft);
         let is_guess = guesses(&maker, draft, input.field).iter().any(|it| Some(it) == draft.get(&input.place));
         // A made-up text that is accepted names nothing.
         if !is_guess && element(input.field).kind == "string" {
             continue;
         }
         let made_up = draft.with(&input.place, maker.value(input.field, Fullness::Required));
-        if let Some(linked) = with_target(session, map, operation, draft, &input).await? {
+        if let Some(linked) = with_target(app, map, operation, draft, &input).await? {
             *draft = linked;
-        } else if is_guess && is_accepted(session, map, operation, &made_up).await? {
+        } else if is_guess && is_accepted(app, map, operation, &made_up).await? {
             *draft = made_up;
         }
     }
@@ -46,19 +46,19 @@ pub(super) async fn correct(
 
 /// Lets the map know what the optional inputs of a creation refer to.
 pub(super) async fn learn_optional(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     map: &mut PathMap<'_>,
     operation: &ApiOperation,
     draft: &RequestDraft<'_>,
 ) -> Sent<()> {
-    let maker = BodyMaker::for_draft(&session.api, map, draft);
+    let maker = BodyMaker::for_draft(&app.api, map, draft);
     let mut open = unsent_inputs(&maker, draft);
     open.retain(|input| !guesses(&maker, draft, input.field).is_empty());
     for input in open.into_iter().take(MAX_OPTIONAL_INPUTS) {
         let unused = if element(input.field).kind == "integer" { UNUSED_NUMBER.into() } else { "{uuid}".into() };
         let with_unused_id = draft.with(&input.place, shaped_like(input.field, unused));
-        if !is_accepted(session, map, operation, &with_unused_id).await? {
-            with_target(session, map, operation, draft, &input).await?;
+        if !is_accepted(app, map, operation, &with_unused_id).await? {
+            with_target(app, map, operation, draft, &input).await?;
         }
     }
     Ok(())
@@ -66,25 +66,25 @@ pub(super) async fn learn_optional(
 
 /// The request with the right object in one input. Other inputs with its name then get the same resource.
 async fn with_target<'e>(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     map: &mut PathMap<'_>,
     operation: &ApiOperation,
     draft: &RequestDraft<'e>,
     input: &RequestInput<'_>,
 ) -> Sent<Option<RequestDraft<'e>>> {
-    let mut values = guesses(&BodyMaker::for_draft(&session.api, map, draft), draft, input.field);
+    let mut values = guesses(&BodyMaker::for_draft(&app.api, map, draft), draft, input.field);
     values.sort_by_key(|value| Some(value) != draft.get(&input.place));
     let Ok(unlinked) = draft.with(&input.place, 0.into()).render(map) else { return Ok(None) };
     for linked in values.into_iter().map(|value| draft.with(&input.place, value)) {
         let Ok(request) = linked.render(map) else { continue };
-        let is_added = |name: &&str| !session.api.needs_resource(&unlinked, name);
-        let target = request.resource_names().into_iter().find(is_added).and_then(|name| session.api.resource(name));
+        let is_added = |name: &&str| !app.api.needs_resource(&unlinked, name);
+        let target = request.resource_names().into_iter().find(is_added).and_then(|name| app.api.resource(name));
         let Some(target) = target.cloned() else { continue };
-        session.remove_objects().await;
-        if attempt(depends_on(session, &with_request(operation, request), &target).await)? == Ok(true) {
+        app.remove_objects().await;
+        if attempt(depends_on(app, &with_request(operation, request), &target).await)? == Ok(true) {
             let noun = map.vocabulary.referred_noun(&input.field.name);
             if !ROLES.contains(&noun.as_str()) && !GENERIC_NAMES.contains(&noun.as_str()) {
-                let name = session.api.original_name(&target.name);
+                let name = app.api.original_name(&target.name);
                 map.resources.iter_mut().filter(|it| it.name == name).for_each(|it| it.roles.push(noun.clone()));
             }
             return Ok(Some(linked));
@@ -93,41 +93,41 @@ async fn with_target<'e>(
     Ok(None)
 }
 
-async fn depends_on(session: &mut ApiSession, operation: &ApiOperation, target: &ApiResource) -> Sent<bool> {
+async fn depends_on(app: &mut TestedApp, operation: &ApiOperation, target: &ApiResource) -> Sent<bool> {
     let view = Vec::from_iter(StateView::item(target));
-    let set = objects::prepare(session, std::slice::from_ref(operation)).await?;
-    let before = views::observe(session, set, &view).await?;
-    let response = send(session, set, operation).await?.success(&operation.request)?;
-    let marker = session.objects.prepared(set, &target.name).and_then(|object| object.marker.clone());
-    let changes = views::observe(session, set, &view).await?.differences(&before, &session.new_model().masks);
+    let set = objects::prepare(app, std::slice::from_ref(operation)).await?;
+    let before = views::observe(app, set, &view).await?;
+    let response = send(app, set, operation).await?.success(&operation.request)?;
+    let marker = app.objects.prepared(set, &target.name).and_then(|object| object.marker.clone());
+    let changes = views::observe(app, set, &view).await?.differences(&before, &app.masks());
     if !changes.is_empty() || marker.is_some_and(|marker| response.text.contains(&marker)) {
         return Ok(true);
     }
-    let Some(delete) = session.api.operation(&format!("delete {}", target.name)) else { return Ok(false) };
-    let set = objects::prepare(session, std::slice::from_ref(operation)).await?;
-    send(session, set, &delete).await?.success(&delete.request)?;
-    Ok(!send(session, set, operation).await?.is_success())
+    let Some(delete) = app.api.operation(&format!("delete {}", target.name)) else { return Ok(false) };
+    let set = objects::prepare(app, std::slice::from_ref(operation)).await?;
+    send(app, set, &delete).await?.success(&delete.request)?;
+    Ok(!send(app, set, operation).await?.is_success())
 }
 
 /// Without the objects of earlier experiments, whose ids a made-up number may hit.
 async fn is_accepted(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     map: &PathMap<'_>,
     operation: &ApiOperation,
     draft: &RequestDraft<'_>,
 ) -> Sent<bool> {
     let Ok(request) = draft.render(map) else { return Ok(false) };
     let operation = with_request(operation, request);
-    session.remove_objects().await;
-    let Ok(set) = attempt(objects::prepare(session, std::slice::from_ref(&operation)).await)? else { return Ok(false) };
-    Ok(attempt(send(session, set, &operation).await)?.is_ok_and(|response| response.is_success()))
+    app.remove_objects().await;
+    let Ok(set) = attempt(objects::prepare(app, std::slice::from_ref(&operation)).await)? else { return Ok(false) };
+    Ok(attempt(send(app, set, &operation).await)?.is_ok_and(|response| response.is_success()))
 }
 
 fn with_request(operation: &ApiOperation, request: RequestTemplate) -> ApiOperation {
     ApiOperation { request, reads: Vec::new(), ..operation.clone() }
 }
 
-async fn send(session: &mut ApiSession, set: SetId, operation: &ApiOperation) -> Sent<ApiResponse> {
-    let filled = objects::fill(session, set, operation, 0).await?;
-    objects::send(session, set, operation, &filled).await
+async fn send(app: &mut TestedApp, set: SetId, operation: &ApiOperation) -> Sent<ApiResponse> {
+    let filled = objects::fill(app, set, operation, 0).await?;
+    objects::send(app, set, operation, &filled).await
 }

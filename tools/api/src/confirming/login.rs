@@ -10,9 +10,9 @@ use openapi::ApiDescription;
 
 use self::password::PasswordSearch;
 use self::probes::LoginProbes;
+use crate::abort::Sent;
 use crate::file::LoginMethod;
 use crate::proposing::login::{self, answers, tokens};
-use crate::sending::channel::Sent;
 use crate::sending::client::ApiClient;
 
 pub(super) const HINT: &str = "give a login with `--set api.user=NAME --set api.password=TEXT`, `--set api.token=TEXT` \

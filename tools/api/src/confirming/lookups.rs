@@ -8,19 +8,19 @@ use openapi::{Endpoint, is_id};
 use serde_json::Value;
 
 use super::answers::absent_like;
+use crate::abort::Sent;
 use crate::file::template::{LISTED, RequestTemplate, field_at, plain_text, scalar_fields};
 use crate::file::{ApiFile, ApiResource};
 use crate::judging::answers::ApiResponse;
 use crate::judging::lists::entries;
 use crate::judging::model::SetId;
-use crate::observing::rows;
 use crate::proposing::creations::Creation;
 use crate::proposing::drafts::RequestDraft;
 use crate::proposing::lookups::{self, Kinship, NewObjects};
 use crate::proposing::paths::{ItemAddress, PathMap, common_segments, is_unique};
-use crate::sending::channel::Sent;
+use crate::sending::TestedApp;
 use crate::sending::objects::{self, ApiObject};
-use crate::session::ApiSession;
+use crate::sending::rows;
 
 const MAX_GUESSES: usize = 60;
 const MAX_GUESSES_OF_ALIASES: usize = 10;
@@ -44,29 +44,29 @@ struct GuessedRead<'e> {
 
 impl<'e> ObjectSearch<'_, 'e> {
     /// How requests name the objects. Without that, they may still be in the resource's list or table.
-    pub async fn find(&mut self, session: &mut ApiSession) -> Sent<Option<ItemAddress<'e>>> {
-        let guesses = self.guesses(&session.api);
-        if let Some(address) = self.first_confirmed(session, guesses).await? {
-            self.resource.list = self.find_list(session, address.item_path()).await?;
+    pub async fn find(&mut self, app: &mut TestedApp) -> Sent<Option<ItemAddress<'e>>> {
+        let guesses = self.guesses(&app.api);
+        if let Some(address) = self.first_confirmed(app, guesses).await? {
+            self.resource.list = self.find_list(app, address.item_path()).await?;
             return Ok(Some(address));
         }
-        self.resource.list = self.find_list(session, None).await?;
+        self.resource.list = self.find_list(app, None).await?;
         for (set, object) in &mut self.samples {
-            objects::find_in_list(session, *set, &self.resource).await?;
-            *object = session.objects.prepared(*set, &object.resource).ok_or("its object is gone")?.clone();
+            objects::find_in_list(app, *set, &self.resource).await?;
+            *object = app.objects.prepared(*set, &object.resource).ok_or("its object is gone")?.clone();
         }
         let mut entries = Vec::from_iter(self.samples.iter().filter_map(|(_, it)| it.fields.get(LISTED).cloned()));
         if entries.len() == self.samples.len() {
             // The creation may have returned no id.
-            let mut guesses = self.guesses(&session.api);
+            let mut guesses = self.guesses(&app.api);
             guesses.retain(|guess| guess.address.key.split('.').any(|part| part == LISTED));
-            if let Some(address) = self.first_confirmed(session, guesses).await? {
+            if let Some(address) = self.first_confirmed(app, guesses).await? {
                 return Ok(Some(address));
             }
         } else {
-            entries = self.find_rows(session).await?;
+            entries = self.find_rows(app).await?;
         }
-        Ok(self.unread_address(&session.api, &entries))
+        Ok(self.unread_address(&app.api, &entries))
     }
 
     pub fn is_listed(&self) -> bool {
@@ -76,12 +76,12 @@ impl<'e> ObjectSearch<'_, 'e> {
     /// The further paths of the objects, like `/notes/by-name/{name}`, each with its read.
     pub async fn find_aliases(
         &self,
-        session: &mut ApiSession,
+        app: &mut TestedApp,
         main: &ItemAddress<'e>,
     ) -> Sent<Vec<(ItemAddress<'e>, RequestTemplate)>> {
-        let objects = self.objects(&session.api);
+        let objects = self.objects(&app.api);
         let depth = openapi::paths::shape(&main.endpoint.path).count();
-        let mut guesses = self.guesses(&session.api);
+        let mut guesses = self.guesses(&app.api);
         guesses.retain(|GuessedRead { kinship, address, .. }| {
             let Some(path) = address.item_path() else { return false };
             let is_near =
@@ -96,7 +96,7 @@ impl<'e> ObjectSearch<'_, 'e> {
         let mut found: Vec<(ItemAddress<'e>, RequestTemplate)> = Vec::new();
         for guess in guesses.into_iter().take(MAX_GUESSES_OF_ALIASES) {
             let is_new = found.iter().all(|(known, _)| !known.is_at(&guess.address.endpoint.path));
-            if is_new && self.is_confirmed(session, &guess).await? {
+            if is_new && self.is_confirmed(app, &guess).await? {
                 found.push((guess.address, guess.request));
             }
         }
@@ -131,11 +131,11 @@ impl<'e> ObjectSearch<'_, 'e> {
 
     async fn first_confirmed(
         &mut self,
-        session: &mut ApiSession,
+        app: &mut TestedApp,
         guesses: Vec<GuessedRead<'e>>,
     ) -> Sent<Option<ItemAddress<'e>>> {
         for guess in guesses {
-            if self.is_confirmed(session, &guess).await? {
+            if self.is_confirmed(app, &guess).await? {
                 self.resource.read = Some(guess.request);
                 return Ok(Some(guess.address));
             }
@@ -143,11 +143,11 @@ impl<'e> ObjectSearch<'_, 'e> {
         Ok(None)
     }
 
-    async fn is_confirmed(&self, session: &mut ApiSession, guess: &GuessedRead<'_>) -> Sent<bool> {
+    async fn is_confirmed(&self, app: &mut TestedApp, guess: &GuessedRead<'_>) -> Sent<bool> {
         let key = &guess.address.key;
         let mut found = ApiResponse::default();
         for sample in self.samples.iter().rev() {
-            found = read(session, &guess.request, sample).await?;
+            found = read(app, &guess.request, sample).await?;
             // A search or a log of anything has it in a list.
             let is_in_list = || {
                 let marker = sample.1.marker.as_deref().unwrap_or_default();
@@ -160,7 +160,7 @@ impl<'e> ObjectSearch<'_, 'e> {
         }
         let (set, object) = &self.samples[0];
         let Some(absent) = absent_like(object, key) else { return Ok(false) };
-        let missing = read(session, &guess.request, &(*set, absent)).await?;
+        let missing = read(app, &guess.request, &(*set, absent)).await?;
         let is_told_apart = match has_marker_in_key(object, key) {
             true => missing.outline() != found.outline(),
             false => !is_the_object(&missing, object, key),
@@ -168,12 +168,12 @@ impl<'e> ObjectSearch<'_, 'e> {
         Ok(is_told_apart && missing.status != 0)
     }
 
-    async fn find_list(&self, session: &mut ApiSession, item_path: Option<&str>) -> Sent<Option<RequestTemplate>> {
+    async fn find_list(&self, app: &mut TestedApp, item_path: Option<&str>) -> Sent<Option<RequestTemplate>> {
         let marker = self.samples[0].1.marker.as_deref().unwrap_or_default();
-        let lists = self.objects(&session.api).lists(item_path);
+        let lists = self.objects(&app.api).lists(item_path);
         let mut fallback = None;
         for list in lists {
-            let found = read(session, &list, &self.samples[0]).await?;
+            let found = read(app, &list, &self.samples[0]).await?;
             if !found.is_success() {
                 continue;
             }
@@ -190,16 +190,16 @@ impl<'e> ObjectSearch<'_, 'e> {
     }
 
     /// Creates the objects again while the database is watched, and returns the row of each.
-    async fn find_rows(&mut self, session: &mut ApiSession) -> Sent<Vec<Value>> {
+    async fn find_rows(&mut self, app: &mut TestedApp) -> Sent<Vec<Value>> {
         let may_be_action = !self.resource.create.resource_names().is_empty() && self.creation.unread_item.is_none();
         let mut found = Vec::new();
-        if may_be_action || self.samples[0].1.marker.is_none() || rows::tables(session).await?.is_empty() {
+        if may_be_action || self.samples[0].1.marker.is_none() || rows::tables(app).await?.is_empty() {
             return Ok(found);
         }
         for sample in &mut self.samples {
-            *sample = super::resources::create_sample(session, &self.resource).await?;
+            *sample = super::resources::create_sample(app, &self.resource).await?;
             let marker = sample.1.marker.clone().unwrap_or_default();
-            let Some((table, row)) = rows::with_text(session, &marker).await? else { return Ok(Vec::new()) };
+            let Some((table, row)) = rows::with_text(app, &marker).await? else { return Ok(Vec::new()) };
             self.resource.tables = vec![table];
             found.push(row);
         }
@@ -226,15 +226,11 @@ impl<'e> ObjectSearch<'_, 'e> {
 }
 
 /// Has the status 0 if the object lacks a value for the request.
-pub(super) async fn read(
-    session: &mut ApiSession,
-    request: &RequestTemplate,
-    (set, object): &Sample,
-) -> Sent<ApiResponse> {
-    let Ok(request) = objects::fill_for(session, *set, Some(object), request) else {
+pub(super) async fn read(app: &mut TestedApp, request: &RequestTemplate, (set, object): &Sample) -> Sent<ApiResponse> {
+    let Ok(request) = objects::fill_for(app, *set, Some(object), request) else {
         return Ok(ApiResponse::default());
     };
-    session.client.send(&format!("look for the {}", object.resource), &request).await
+    app.client.send(&format!("look for the {}", object.resource), &request).await
 }
 
 pub(super) fn is_the_object(found: &ApiResponse, object: &ApiObject, key: &str) -> bool {

@@ -5,6 +5,7 @@ use openapi::Endpoint;
 use super::effects::{self, Effect, UnchangedObjects};
 use super::outcomes::WriteOutcome;
 use super::{Learner, links};
+use crate::abort::{Sent, attempt};
 use crate::file::{ApiOperation, OperationKind};
 use crate::proposing::bindings;
 use crate::proposing::obstacles::Obstacle;
@@ -12,7 +13,7 @@ use crate::proposing::operations::{self, ProposedOperation};
 use crate::proposing::paths::title;
 use crate::proposing::repairs::{RequestAttempts, sendable};
 use crate::proposing::topics::PathVerb;
-use crate::sending::channel::{Sent, attempt};
+use crate::sending::TestedApp;
 use crate::sending::objects::is_below_object;
 use crate::session::ApiSession;
 
@@ -35,7 +36,7 @@ pub(super) async fn learn_updates(session: &mut ApiSession, learner: &mut Learne
         let has_topic = places.any(|own| {
             [own.create, own.address.endpoint].iter().any(|own| map.topic(own).words == map.topic(it).words)
         });
-        may_update && has_topic && operations::is_on_object(map, it, &bindings::bind(&session.api, map, it))
+        may_update && has_topic && operations::is_on_object(map, it, &bindings::bind(&session.app.api, map, it))
     };
     for endpoint in Vec::from_iter(map.endpoints.iter().filter(is_update)) {
         learn_write(session, learner, endpoint).await?;
@@ -52,7 +53,7 @@ pub(super) async fn learn_write<'e>(
     if learner.settled.contains(&title(endpoint)) {
         return Ok(false);
     }
-    match operations::for_endpoint(&session.api, &learner.map, endpoint) {
+    match operations::for_endpoint(&session.app.api, &learner.map, endpoint) {
         Ok(proposed) => learn(session, learner, endpoint, proposed).await,
         Err(why) => {
             learner.outcomes.set(endpoint, WriteOutcome::Skipped(why));
@@ -95,13 +96,13 @@ async fn learn_fields<'e>(
     proposed: Vec<ProposedOperation<'e>>,
     mut working: usize,
 ) -> Sent<bool> {
-    let known = session.api.operations.len();
+    let known = session.app.api.operations.len();
     let is_first_turn = working == 0;
     let mut unchanged = None;
     let mut refused = 0;
     let mut waiting = proposed.into_iter();
     while let Some(proposal) = waiting.next() {
-        let Some((operation, obstacle)) = try_forms(session, learner, &proposal, &mut unchanged).await? else {
+        let Some((operation, obstacle)) = try_forms(&mut session.app, learner, &proposal, &mut unchanged).await? else {
             continue;
         };
         working += usize::from(obstacle.is_none());
@@ -109,7 +110,7 @@ async fn learn_fields<'e>(
         let dropped = obstacle.as_ref().map(Obstacle::to_string);
         let obstacle = if learner.map.is_read(endpoint) { obstacle.and(Some(Obstacle::ReadByPost)) } else { obstacle };
         learner.outcomes.set(endpoint, obstacle.map_or(WriteOutcome::Learnt, WriteOutcome::Dropped));
-        let name = session.api.add_operation(ApiOperation { dropped, ..operation });
+        let name = session.app.api.add_operation(ApiOperation { dropped, ..operation });
         learner.sources.insert(name, endpoint);
         if is_first_turn && working == FIRST_UPDATES_PER_ENDPOINT && proposal.kind == OperationKind::Update {
             learner.postponed.push((endpoint, waiting.collect()));
@@ -119,17 +120,17 @@ async fn learn_fields<'e>(
             break;
         }
     }
-    if session.api.operations.len() == known {
+    if session.app.api.operations.len() == known {
         return Ok(false);
     }
-    session.remove_objects().await;
+    session.app.remove_objects().await;
     learner.stop_at_harm(session, &title(endpoint), |api| api.operations.truncate(known)).await?;
     Ok(true)
 }
 
 /// The first form that works, or else the most promising one. `None` if none may be sent.
 async fn try_forms<'e>(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     learner: &mut Learner<'e>,
     proposal: &ProposedOperation<'e>,
     unchanged: &mut Option<UnchangedObjects>,
@@ -138,23 +139,23 @@ async fn try_forms<'e>(
     let mut attempts = RequestAttempts::new(proposal.drafts.clone());
     let mut failed: Option<TriedOperation> = None;
     let mut accepted = Vec::new();
-    while let Some((mut draft, request)) = attempts.next(&session.api, &learner.map) {
-        let mut operation = proposal.with_request(&session.api, &learner.map, &draft, request);
-        let mut effect = effects::try_alone(session, &mut operation, unchanged).await?;
+    while let Some((mut draft, request)) = attempts.next(&app.api, &learner.map) {
+        let mut operation = proposal.with_request(&app.api, &learner.map, &draft, request);
+        let mut effect = effects::try_alone(app, &mut operation, unchanged).await?;
         if matches!(effect, Effect::Changed) && proposal.kind == OperationKind::Action {
             *unchanged = None;
             let before = draft.render(&learner.map).ok();
-            links::correct(session, &mut learner.map, &operation, &mut draft).await?;
+            links::correct(app, &mut learner.map, &operation, &mut draft).await?;
             if let Some(request) = sendable(&learner.map, &draft).ok().filter(|it| Some(it) != before.as_ref()) {
-                operation = proposal.with_request(&session.api, &learner.map, &draft, request);
-                effect = effects::try_alone(session, &mut operation, unchanged).await?;
+                operation = proposal.with_request(&app.api, &learner.map, &draft, request);
+                effect = effects::try_alone(app, &mut operation, unchanged).await?;
             }
         }
         match effect {
-            Effect::Changed => return checked(session, proposal, operation, unchanged).await.map(Some),
+            Effect::Changed => return checked(app, proposal, operation, unchanged).await.map(Some),
             Effect::Unseen => accepted.push(operation),
             Effect::Refused(refusal) => {
-                attempts.note_refusal(&session.api, &learner.map, &draft, &refusal);
+                attempts.note_refusal(&app.api, &learner.map, &draft, &refusal);
                 failed.get_or_insert((operation, Some(Obstacle::Refused(refusal.description))));
             }
             Effect::Failed(why) => _ = failed.get_or_insert((operation, Some(Obstacle::Refused(why)))),
@@ -164,9 +165,9 @@ async fn try_forms<'e>(
     if let Some(mut operation) = accepted.into_iter().max_by_key(|it| it.request.body.len()) {
         if !learner.outcomes.is_learnt(endpoint) {
             *unchanged = None;
-            let reads = operations::further_reads(&session.api, &learner.map, endpoint, &operation);
-            if effects::find_hidden_effect(session, &mut operation, reads).await? {
-                return checked(session, proposal, operation, unchanged).await.map(Some);
+            let reads = operations::further_reads(&app.api, &learner.map, endpoint, &operation);
+            if effects::find_hidden_effect(app, &mut operation, reads).await? {
+                return checked(app, proposal, operation, unchanged).await.map(Some);
             }
         }
         return Ok(Some((operation, Some(Obstacle::NoEffect))));
@@ -179,7 +180,7 @@ async fn try_forms<'e>(
 }
 
 async fn checked(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     proposal: &ProposedOperation<'_>,
     operation: ApiOperation,
     unchanged: &mut Option<UnchangedObjects>,
@@ -188,7 +189,7 @@ async fn checked(
         return Ok((operation, None));
     }
     *unchanged = None;
-    let obstacle = match attempt(effects::spares_other_objects(session, &operation).await)? {
+    let obstacle = match attempt(effects::spares_other_objects(app, &operation).await)? {
         Ok(true) => None,
         Ok(false) => Some(Obstacle::Unsafe("it also changes objects that it does not name")),
         Err(why) => Some(Obstacle::Refused(why)),
@@ -199,13 +200,13 @@ async fn checked(
 /// Once all resources are known, adds the creations and updates that link one to another.
 pub(super) async fn learn_links(session: &mut ApiSession, learner: &mut Learner<'_>) -> Sent<()> {
     for (resource, draft) in learner.creations.clone() {
-        let Some(creation) = session.api.operation(&format!("create {resource}")) else { continue };
+        let Some(creation) = session.app.api.operation(&format!("create {resource}")) else { continue };
         if learner.is_stopped {
             break;
         }
-        links::learn_optional(session, &mut learner.map, &creation, &draft).await?;
-        session.remove_objects().await;
-        let proposed = operations::linked_creations(&session.api, &learner.map, &resource, &draft);
+        links::learn_optional(&mut session.app, &mut learner.map, &creation, &draft).await?;
+        session.app.remove_objects().await;
+        let proposed = operations::linked_creations(&session.app.api, &learner.map, &resource, &draft);
         learn(session, learner, draft.endpoint, proposed).await?;
         learn_updates(session, learner, &resource).await?;
         learner.end_step(session).await?;
@@ -214,16 +215,16 @@ pub(super) async fn learn_links(session: &mut ApiSession, learner: &mut Learner<
 }
 
 /// An action that undoes another, or comes after it, works only once the other has.
-pub(super) async fn retry_with_preconditions(session: &mut ApiSession, learner: &mut Learner<'_>) -> Sent<()> {
+pub(super) async fn retry_with_preconditions(app: &mut TestedApp, learner: &mut Learner<'_>) -> Sent<()> {
     let is_dropped_action = |it: &&ApiOperation| it.kind == OperationKind::Action && it.dropped.is_some();
-    for dropped in Vec::from_iter(session.api.operations.iter().filter(is_dropped_action).cloned()) {
-        for first in Vec::from_iter(operations::preconditions(&session.api, &dropped).into_iter().cloned()) {
+    for dropped in Vec::from_iter(app.api.operations.iter().filter(is_dropped_action).cloned()) {
+        for first in Vec::from_iter(operations::preconditions(&app.api, &dropped).into_iter().cloned()) {
             let reads = if dropped.reads.is_empty() { first.reads } else { dropped.reads.clone() };
             let variant = ApiOperation { before: vec![first.name], reads, tables: first.tables, ..dropped.clone() };
-            let operation = effects::verified(session, variant).await?;
+            let operation = effects::verified(app, variant).await?;
             let may_be_global = learner.map.policy.is_disposable() && !is_below_object(&operation.request);
             if operation.dropped.is_some()
-                || (may_be_global && attempt(effects::spares_other_objects(session, &operation).await)? != Ok(true))
+                || (may_be_global && attempt(effects::spares_other_objects(app, &operation).await)? != Ok(true))
             {
                 continue;
             }
@@ -233,8 +234,8 @@ pub(super) async fn retry_with_preconditions(session: &mut ApiSession, learner: 
                 .into_iter()
                 .for_each(|it| learner.outcomes.set(it, WriteOutcome::Learnt));
             // It must come after its precondition in the file.
-            session.api.operations.retain(|other| other.name != operation.name);
-            session.api.operations.push(operation);
+            app.api.operations.retain(|other| other.name != operation.name);
+            app.api.operations.push(operation);
             break;
         }
     }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use openapi::Endpoint;
 
-use crate::output::reach::ApiReach;
 use crate::proposing::obstacles::Obstacle;
 use crate::proposing::paths::title;
+use crate::record::reach::ApiReach;
 
 #[derive(Clone, PartialEq)]
 pub(super) enum WriteOutcome {

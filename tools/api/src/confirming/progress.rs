@@ -2,17 +2,17 @@
 
 use std::ops::ControlFlow;
 
+use crate::abort::Sent;
 use crate::file::{ApiOperation, LEARNT_FILE};
-use crate::output::learning::LearningRecord;
 use crate::proposing::pairs;
-use crate::script;
-use crate::sending::channel::Sent;
+use crate::record::learning::LearningRecord;
 use crate::session::ApiSession;
+use crate::testing;
 
 /// Pairs get about one in so many requests, so that they do not keep a large API from being learnt.
 const PAIR_SHARE_DIVISOR: u64 = 3;
 
-/// The run's objects must be removed, and `session.api` consistent. Breaks if learning has to end.
+/// The run's objects must be removed, and `session.app.api` consistent. Breaks if learning has to end.
 pub(super) async fn step_done(session: &mut ApiSession, writes_tried: usize, writes: usize) -> Sent<ControlFlow<()>> {
     // An interrupt makes requests fail, so the last step may have dropped what works.
     session.channel.check_stage()?;
@@ -23,18 +23,19 @@ pub(super) async fn step_done(session: &mut ApiSession, writes_tried: usize, wri
     while let Some(pair) = next_pair(session) {
         test_pair(session, &pair).await?;
     }
-    let must_end = session.record.has_working_resources() && session.folder.file(LearningRecord::END_FILE).exists();
+    let must_end =
+        session.record.has_working_resources() && session.files.folder.file(LearningRecord::END_FILE).exists();
     session.record.learning.is_cut_short = must_end;
     Ok(if must_end { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
 }
 
 /// Writes the API file and the record.
 pub(crate) fn save(session: &mut ApiSession) {
-    let mut api = session.api.clone();
+    let mut api = session.app.api.clone();
     if session.record.learning.is_unfinished {
         api.remove_unused_objects();
     }
-    session.write(LEARNT_FILE, &api.to_toml());
+    session.files.write(LEARNT_FILE, &api.to_toml());
     session.record.add_learnt(&api);
     session.save_record();
 }
@@ -47,18 +48,18 @@ fn next_pair(session: &ApiSession) -> Option<[ApiOperation; 2]> {
     if !is_wanted || has_had_share || session.record.has_left_too_many() {
         return None;
     }
-    pairs::basic(&session.api).into_iter().find(|pair| !learning.tried_pairs.contains(&pairs::names(pair)))
+    pairs::basic(&session.app.api).into_iter().find(|pair| !learning.tried_pairs.contains(&pairs::names(pair)))
 }
 
 async fn test_pair(session: &mut ApiSession, pair: &[ApiOperation]) -> Sent<()> {
     let requests_before = session.channel.requests();
-    script::test_pair(session, pair).await;
+    testing::objects::test_pair(session, pair).await;
     let learning = &mut session.record.learning;
     learning.pair_requests += session.channel.requests() - requests_before;
     learning.tried_pairs.insert(pairs::names(pair));
     learning.pairs.clone_from(&session.record.pairs);
     if let Some(finding) = session.record.findings.first() {
-        learning.finding = Some((session.folder.id(), finding.clone()));
+        learning.finding = Some((session.files.folder.id(), finding.clone()));
     }
     session.save_record();
     session.channel.check_stage()

@@ -7,10 +7,10 @@ use std::path::Path;
 use openapi::{FileBundle, ReferredFile};
 use runner::TextFile;
 
+use crate::abort::{Abort, Sent, attempt};
 use crate::file::template::RequestTemplate;
 use crate::judging::answers::ApiResponse;
 use crate::proposing::server::path_of;
-use crate::sending::channel::{Abort, Sent, attempt};
 use crate::sending::client::ApiClient;
 use crate::session::ApiSession;
 
@@ -23,7 +23,7 @@ pub(crate) async fn read_openapi(session: &mut ApiSession, name: &str, text: &st
 /// The whole description that the application serves at `path`.
 pub(crate) async fn fetch_openapi(session: &mut ApiSession, path: &str) -> Sent<String> {
     let request = RequestTemplate::new("GET", &path.replace(char::is_whitespace, "%20"));
-    let response = fetch(&mut session.client, &request).await?;
+    let response = fetch(&mut session.app.client, &request).await?;
     if !response.is_success() {
         let needs_login = matches!(response.status, 401 | 403);
         let hint = if needs_login { "; give its login in `api.headers`, or save it first" } else { "" };
@@ -34,11 +34,11 @@ pub(crate) async fn fetch_openapi(session: &mut ApiSession, path: &str) -> Sent<
 
 async fn complete(session: &mut ApiSession, mut bundle: FileBundle) -> Sent<String> {
     while let Some(file) = bundle.next_file() {
-        let text = attempt(read_referred(&mut session.client, file).await)?;
+        let text = attempt(read_referred(&mut session.app.client, file).await)?;
         bundle.add(text).map_err(|why| format!("`api.openapi` is too large: {why}; keep only the paths to test"))?;
     }
-    session.client.login.header.clear();
-    session.client.account("").log_out();
+    session.app.client.login.header.clear();
+    session.app.client.account("").log_out();
     bundle.notes().into_iter().for_each(|note| session.record.note(note));
     Ok(bundle.into_text())
 }

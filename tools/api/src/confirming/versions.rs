@@ -5,22 +5,22 @@ use std::collections::BTreeSet;
 use openapi::Endpoint;
 
 use super::Learner;
+use crate::abort::{Sent, attempt};
 use crate::file::template::{ETAG, RequestTemplate, field_at, scalar_fields};
 use crate::file::{ApiOperation, OperationKind};
 use crate::judging::answers::lacks_result;
 use crate::proposing::operations::with_read_value;
-use crate::sending::channel::{Sent, attempt};
+use crate::sending::TestedApp;
 use crate::sending::objects;
-use crate::session::ApiSession;
 
 pub(super) const IF_MATCH: &str = "If-Match: {etag}";
 
 /// Adds two updates of each endpoint again, with each kind of version that it takes.
-pub(super) async fn add_conditional_updates(session: &mut ApiSession, learner: &Learner<'_>) -> Sent<()> {
+pub(super) async fn add_conditional_updates(app: &mut TestedApp, learner: &Learner<'_>) -> Sent<()> {
     let is_plain_update = |it: &&ApiOperation| {
-        it.kind == OperationKind::Update && it.dropped.is_none() && !it.request.has(ETAG) && !session.api.is_rename(it)
+        it.kind == OperationKind::Update && it.dropped.is_none() && !it.request.has(ETAG) && !app.api.is_rename(it)
     };
-    let updates = Vec::from_iter(session.api.operations.iter().filter(is_plain_update).cloned());
+    let updates = Vec::from_iter(app.api.operations.iter().filter(is_plain_update).cloned());
     let mut seen = BTreeSet::new();
     for of_endpoint in updates.chunk_by(|one, other| one.request.endpoint() == other.request.endpoint()) {
         let updates = &of_endpoint[..of_endpoint.len().min(2)];
@@ -33,13 +33,13 @@ pub(super) async fn add_conditional_updates(session: &mut ApiSession, learner: &
             Some(RequestTemplate { headers, ..update.request.clone() })
         };
         let is_declared = endpoint.parameters.iter().any(|(_, field)| field.name.eq_ignore_ascii_case("if-match"));
-        add_if_checked(session, conditional(updates, "if unchanged", with_etag), is_declared).await?;
-        let versions = attempt(changing_fields(session, &updates[0], endpoint).await)?.unwrap_or_default();
+        add_if_checked(app, conditional(updates, "if unchanged", with_etag), is_declared).await?;
+        let versions = attempt(changing_fields(app, &updates[0], endpoint).await)?.unwrap_or_default();
         for (field, source) in versions {
             let with_field = |update: &ApiOperation| with_read_value(update, &field, &source);
-            add_if_checked(session, conditional(updates, &format!("with {field}"), with_field), false).await?;
+            add_if_checked(app, conditional(updates, &format!("with {field}"), with_field), false).await?;
         }
-        session.remove_objects().await;
+        app.remove_objects().await;
     }
     Ok(())
 }
@@ -56,24 +56,24 @@ fn conditional(
 }
 
 /// `is_declared` says that the file promises the check, so that its absence is a bug.
-async fn add_if_checked(session: &mut ApiSession, updates: Vec<ApiOperation>, is_declared: bool) -> Sent<()> {
+async fn add_if_checked(app: &mut TestedApp, updates: Vec<ApiOperation>, is_declared: bool) -> Sent<()> {
     if let Some(update) = updates.first()
-        && attempt(refuses_stale(session, update, is_declared).await)? == Ok(true)
+        && attempt(refuses_stale(app, update, is_declared).await)? == Ok(true)
     {
-        session.api.operations.extend(updates);
+        app.api.operations.extend(updates);
     }
     Ok(())
 }
 
-async fn refuses_stale(session: &mut ApiSession, update: &ApiOperation, is_declared: bool) -> Sent<bool> {
-    let set = objects::prepare(session, std::slice::from_ref(update)).await?;
-    let first = objects::fill(session, set, update, 0).await?;
-    let stale = objects::fill(session, set, update, 1).await?;
-    let accepted = objects::send(session, set, update, &first).await?.success(&update.request)?;
-    if is_declared && objects::fill(session, set, update, 0).await?.request != first.request {
+async fn refuses_stale(app: &mut TestedApp, update: &ApiOperation, is_declared: bool) -> Sent<bool> {
+    let set = objects::prepare(app, std::slice::from_ref(update)).await?;
+    let first = objects::fill(app, set, update, 0).await?;
+    let stale = objects::fill(app, set, update, 1).await?;
+    let accepted = objects::send(app, set, update, &first).await?.success(&update.request)?;
+    if is_declared && objects::fill(app, set, update, 0).await?.request != first.request {
         return Ok(true);
     }
-    let response = objects::send(session, set, update, &stale).await?;
+    let response = objects::send(app, set, update, &stale).await?;
     Ok(match update.request.has(ETAG) {
         true => matches!(response.meaning, 409 | 412),
         false => (400..500).contains(&response.meaning) || lacks_result(&response, &[&accepted]),
@@ -82,17 +82,17 @@ async fn refuses_stale(session: &mut ApiSession, update: &ApiOperation, is_decla
 
 /// The fields of the body that an update changes without sending them, each with its path in the object.
 async fn changing_fields(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     update: &ApiOperation,
     endpoint: &Endpoint,
 ) -> Sent<Vec<(String, String)>> {
-    let read = session.api.resource(&update.resource).and_then(|it| it.read.clone()).ok_or("it has no read")?;
-    let set = objects::prepare(session, std::slice::from_ref(update)).await?;
-    let filled = objects::fill(session, set, update, 0).await?;
-    objects::send(session, set, update, &filled).await?.success(&update.request)?;
-    let read = objects::fill_for(session, set, None, &read)?;
-    let after = session.client.send(&format!("read {}", update.resource), &read).await?.success(&read)?;
-    let before = session.objects.prepared(set, &update.resource).ok_or("it has no object")?;
+    let read = app.api.resource(&update.resource).and_then(|it| it.read.clone()).ok_or("it has no read")?;
+    let set = objects::prepare(app, std::slice::from_ref(update)).await?;
+    let filled = objects::fill(app, set, update, 0).await?;
+    objects::send(app, set, update, &filled).await?.success(&update.request)?;
+    let read = objects::fill_for(app, set, None, &read)?;
+    let after = app.client.send(&format!("read {}", update.resource), &read).await?.success(&read)?;
+    let before = app.objects.prepared(set, &update.resource).ok_or("it has no object")?;
     let has_changed = |(path, old): &(String, _)| field_at(&after.json, path).is_some_and(|new| new != old);
     let in_body = |(path, _): (String, _)| {
         let mut fields = endpoint.body.iter().flat_map(|(_, body)| &body.children);

@@ -23,6 +23,10 @@ pub(crate) struct RecordingFile {
     pub undo: bool,
     /// The tables and columns that are not compared.
     pub ignore: Vec<String>,
+    /// The keys of Redis that are compared, like `stock:?`.
+    pub keys: Vec<String>,
+    /// The writes without whose tests a search may pass.
+    pub untested: Vec<String>,
     /// By their indices.
     pub steps: BTreeMap<usize, LearntStep>,
 }
@@ -88,7 +92,17 @@ pub(crate) fn endpoint_of(name: &str) -> &str {
     name.split_once(' ').map_or(name, |(_, rest)| rest.trim_end_matches(AS_SECOND_USER))
 }
 
+/// The name of a step as `untested` has it, which also holds for a new recording.
+pub(crate) fn without_number(name: &str) -> &str {
+    name.split_once(' ').filter(|(number, _)| number.parse::<usize>().is_ok()).map_or(name, |(_, rest)| rest)
+}
+
 impl RecordingFile {
+    /// Whether it says what is ignored. A file with only `untested` does not.
+    pub fn has_ignore_list(&self) -> bool {
+        self.untested.is_empty() || !self.ignore.is_empty() || !self.steps.is_empty()
+    }
+
     pub fn step(&self, index: usize) -> &LearntStep {
         static UNLISTED: LazyLock<LearntStep> = LazyLock::new(LearntStep::default);
         self.steps.get(&index).unwrap_or(&UNLISTED)
@@ -116,6 +130,8 @@ impl RecordingFile {
         let file = RecordingFile {
             undo: root.get("undo").unwrap_or(true),
             ignore: root.get("ignore").unwrap_or_default(),
+            keys: root.unexpanded().get("keys").unwrap_or_default(),
+            untested: root.unexpanded().get("untested").unwrap_or_default(),
             steps: root.tables("step").iter().filter_map(read_step).collect(),
         };
         document.finish()?;
@@ -129,6 +145,8 @@ impl RecordingFile {
     pub fn to_toml(&self) -> String {
         let ignore = plan::toml_text::list(&self.ignore);
         let mut out = TomlWriter(format!("{HEAD}format = {FORMAT}\nundo = {}\nignore = {ignore}\n", self.undo));
+        out.list("keys", &self.keys);
+        out.list("untested", &self.untested);
         for step in self.steps.values() {
             out.heading("[[step]]");
             out.text("name", &step.name);

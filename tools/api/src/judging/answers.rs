@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::observation::without_secrets;
+use super::pages::has_same_outcome;
 use crate::file::SuccessField;
 
 /// With these an application marks the record of an attempt that it has given up.
@@ -84,6 +85,11 @@ impl ApiResponse {
         if (300..400).contains(&self.status) { self.headers("location").next() } else { None }
     }
 
+    /// The wait that it asks for.
+    pub fn retry_after(&self) -> Option<Duration> {
+        self.headers("retry-after").find_map(|seconds| seconds.parse().ok()).map(Duration::from_secs)
+    }
+
     /// The names and values of the cookies that it sets.
     pub fn cookies(&self) -> impl Iterator<Item = (&str, &str)> {
         self.headers("set-cookie").filter_map(|line| line.split(';').next()?.split_once('='))
@@ -94,6 +100,44 @@ impl ApiResponse {
         match self.status {
             0 => format!("no response ({})", self.error),
             status => format!("{status} {}", self.error).trim_end().into(),
+        }
+    }
+}
+
+/// How an application refuses.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum AnswerStyle {
+    /// By a status, or by what the API file says of its bodies.
+    #[default]
+    Api,
+    /// By any answer that is unlike the usual one, as forms and GraphQL do.
+    Recorded,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Answer {
+    Acknowledged,
+    /// A success of another form, which may be a refusal.
+    Unusual,
+    Refused,
+}
+
+impl AnswerStyle {
+    /// Takes the responses that the same request has got as the first of a serial run, and in any turn.
+    pub fn read(self, response: &ApiResponse, as_first: &[&ApiResponse], in_any_turn: &[&ApiResponse]) -> Answer {
+        let usual = as_first.first();
+        let successes = Vec::from_iter(in_any_turn.iter().copied().filter(|it| it.is_success()));
+        match self {
+            AnswerStyle::Recorded if usual.is_none_or(|it| has_same_outcome(response, it)) => Answer::Acknowledged,
+            AnswerStyle::Recorded => Answer::Refused,
+            AnswerStyle::Api if !response.is_success() => Answer::Refused,
+            AnswerStyle::Api if admits_failure(&response.json) && usual.is_some_and(|it| !admits_failure(&it.json)) => {
+                Answer::Unusual
+            }
+            AnswerStyle::Api if lacks_result(response, as_first) => Answer::Refused,
+            AnswerStyle::Api if is_unlike(response, &successes) => Answer::Unusual,
+            AnswerStyle::Api => Answer::Acknowledged,
         }
     }
 }
@@ -165,7 +209,7 @@ impl SuccessField {
 
 /// Whether a success differs in a flag, a code or a missing part from all usual answers to its request.
 /// It may then be a refusal. Fewer than two of them do not show what is usual.
-pub(crate) fn is_unlike(response: &ApiResponse, usual: &[&ApiResponse]) -> bool {
+fn is_unlike(response: &ApiResponse, usual: &[&ApiResponse]) -> bool {
     let token = |value: &Value| match value {
         _ if is_empty(value) => String::new(),
         Value::Bool(_) => value.to_string(),

@@ -7,16 +7,19 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::answers::ApiResponse;
-use super::model::{Execution, Order, SerialModel};
+use super::answers::{Answer, AnswerStyle, ApiResponse};
+use super::model::{Execution, ONCE, Order, SerialModel};
 use super::state::{ApiState, FieldId};
-use super::{lists, rows};
+use super::view::ViewKind;
+use super::{lists, outgoing};
+use crate::file::template::scalar_fields;
 
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(tag = "check", rename_all = "kebab-case")]
 pub(crate) enum Evidence {
     State(StateEvidence),
     Precondition(PreconditionEvidence),
+    Calls(CallEvidence),
     List(ListEvidence),
 }
 
@@ -28,6 +31,9 @@ pub(crate) struct StateEvidence {
     pub serial: SerialModel,
     /// For a request with faults. In a race, every field counts.
     pub effect: Option<RequestEffect>,
+    /// The tables that recorded pages read.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub shown_tables: BTreeSet<String>,
 }
 
 /// What a request does without faults.
@@ -39,13 +45,22 @@ pub(crate) struct RequestEffect {
     pub runs: SerialModel,
 }
 
-/// Two different writes that send back what they have read.
+/// Two writes that are both acknowledged at once, although in turn the second is refused.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct PreconditionEvidence {
     pub trial: Execution,
     pub serial: SerialModel,
     /// Whether both are updates with one `If-Match`. Of other writes, only the serial runs show a conflict.
     pub must_conflict: bool,
+    #[serde(default)]
+    pub style: AnswerStyle,
+}
+
+/// A trial in which a call to another service has created more than in these runs.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct CallEvidence {
+    pub trial: Execution,
+    pub serial: SerialModel,
 }
 
 /// An object and its entry in a list, before and after a write.
@@ -56,7 +71,45 @@ pub(crate) struct ListEvidence {
     pub masks: BTreeSet<String>,
 }
 
+impl Evidence {
+    /// The trial and its serial runs. A list has none.
+    pub fn executions(&self) -> Option<(&Execution, &SerialModel)> {
+        match self {
+            Evidence::State(StateEvidence { trial, serial, .. })
+            | Evidence::Precondition(PreconditionEvidence { trial, serial, .. })
+            | Evidence::Calls(CallEvidence { trial, serial }) => Some((trial, serial)),
+            Evidence::List(_) => None,
+        }
+    }
+
+    /// What is wrong, like `new orders`.
+    pub fn wrong_parts(&self) -> BTreeSet<String> {
+        match self {
+            Evidence::State(it) => it.wrong_fields().iter().map(|field| field.view.to_string()).collect(),
+            Evidence::Precondition(_) => BTreeSet::from(["responses".into()]),
+            Evidence::Calls(it) => it.repeated_call().iter().map(|call| format!("calls {call}")).collect(),
+            Evidence::List(it) => it.mismatch().iter().flatten().map(|field| field.view.to_string()).collect(),
+        }
+    }
+}
+
 impl StateEvidence {
+    /// The recorded pages after a trial and after its serial runs, as far as they were read.
+    pub fn of_pages(trial: &Execution, serial: &SerialModel) -> StateEvidence {
+        let mut pages = SerialModel::default();
+        for execution in serial.runs.iter().chain([trial]) {
+            pages.masks.extend(execution.pages.iter().flat_map(|it| it.unstable.clone()));
+        }
+        serial.runs.iter().filter(|run| run.pages.is_some()).for_each(|run| pages.add(run.with_pages_as_state()));
+        StateEvidence {
+            trial: trial.with_pages_as_state(),
+            orders: pages.one_of_each_order().map(|run| run.order.clone()).collect(),
+            serial: pages,
+            effect: None,
+            shown_tables: BTreeSet::new(),
+        }
+    }
+
     /// The most telling first. Empty if there is no bug.
     pub fn wrong_fields(&self) -> Vec<FieldId> {
         let is_relevant = |field: &FieldId| {
@@ -65,14 +118,21 @@ impl StateEvidence {
         self.serial.relevant_differences(&self.trial.state, &self.orders, &is_relevant)
     }
 
-    /// A request that has failed and was sent again may leave further new rows.
-    pub fn is_leftover(&self, field: &FieldId) -> bool {
+    /// A request that has failed and was sent again may leave further new rows. They must not be like
+    /// those of a whole request, if a page shows them.
+    pub fn is_leftover(&self, FieldId { view, .. }: &FieldId) -> bool {
         let state = &self.trial.state;
-        if self.trial.retry.is_none() || !state.observation().is_of_rows || !field.view.starts_with(rows::NEW) {
+        if self.trial.retry.is_none() || !state.is_of_rows() || view.kind != ViewKind::New {
             return false;
         }
-        let mut sent_once = self.serial.runs.iter().filter(|run| run.order.len() == 1);
-        sent_once.all(|run| state.count(&field.view) > run.state.count(&field.view))
+        let sent_once = || self.serial.runs_of(ONCE);
+        let has_more = sent_once().all(|run| state.found(view).len() > run.state.found(view).len());
+        let has_copies = sent_once().any(|run| state.has_copies_of(&run.state, view, &self.serial.masks));
+        let shows_both = |run: &Execution| match (&self.trial.pages, &run.pages) {
+            (Some(ours), Some(theirs)) => ours.state.shows_more_than(&theirs.state),
+            _ => true,
+        };
+        has_more && !(has_copies && self.shown_tables.contains(&view.subject) && sent_once().all(shows_both))
     }
 }
 
@@ -90,23 +150,69 @@ impl RequestEffect {
 
 impl PreconditionEvidence {
     pub fn is_violated(&self) -> bool {
-        // An object that the first write has moved or deleted is no stale version.
-        let refuses_second = |run: &Execution| match run.order[..] {
-            [first, second] => {
-                let refusal = &run.responses[second];
-                run.responses[first].is_success() && !self.has_passed(second, refusal) && !refusal.is_missing("")
-            }
-            _ => true,
-        };
         let both_pass = self.trial.responses.iter().enumerate().all(|(index, it)| self.has_passed(index, it));
-        both_pass && (self.must_conflict || self.serial.runs.iter().all(refuses_second))
+        let conflicts_in_turn = self.pairs().all(|(run, order)| self.refuses_second(run, order));
+        both_pass && (self.must_conflict || (conflicts_in_turn && (self.has_lost_one() || self.has_two_new_values())))
+    }
+
+    /// An answer without an error status is a refusal only if its request has had no effect.
+    pub fn orders_that_show_refusals(&self) -> Vec<Order> {
+        let in_doubt = self.pairs().filter(|(run, [_, second])| run.responses[*second].meaning < 400);
+        in_doubt.map(|(_, [first, _])| vec![first]).collect()
+    }
+
+    /// The runs of both requests, with their orders.
+    fn pairs(&self) -> impl Iterator<Item = (&Execution, [usize; 2])> {
+        self.serial.runs.iter().filter_map(|run| Some((run, run.order[..].try_into().ok()?)))
+    }
+
+    fn refuses_second(&self, run: &Execution, [first, second]: [usize; 2]) -> bool {
+        let has_no_effect = self.serial.differences(&run.state, &[vec![first]]).is_empty();
+        self.has_passed(first, &run.responses[first])
+            && !self.has_passed(second, &run.responses[second])
+            && !run.responses[second].is_inconclusive()
+            && has_no_effect
+    }
+
+    /// Whether it matters which of the two comes first. An object that the first write has moved or
+    /// deleted is no stale version.
+    fn has_lost_one(&self) -> bool {
+        let is_missing = self.pairs().any(|(run, [_, second])| run.responses[second].is_missing(""));
+        !is_missing
+            && self.serial.runs_of(&[0, 1]).all(|run| !self.serial.differences(&run.state, &[vec![1, 0]]).is_empty())
+    }
+
+    /// Whether each has got an id or a secret that nobody else has. A refusal also has the id of its request.
+    fn has_two_new_values(&self) -> bool {
+        let fields = |response: &ApiResponse| scalar_fields(&response.json);
+        let of_refusals = Vec::from_iter(self.pairs().flat_map(|(run, [_, second])| fields(&run.responses[second])));
+        let in_turn = Vec::from_iter(self.serial.responses(&[0, 1]).into_iter().flat_map(fields));
+        let [one, other] = [0, 1].map(|index| fields(&self.trial.responses[index]));
+        one.iter().any(|ours @ (path, _)| {
+            let name = path.rsplit('.').next().unwrap_or_default();
+            let Some(theirs) = other.iter().find(|(other, _)| other == path) else { return false };
+            (openapi::is_id(name) || plan::secret::is_secret_name(name))
+                && of_refusals.iter().all(|(other, _)| other != path)
+                && ours != theirs
+                && !(in_turn.contains(ours) && in_turn.contains(theirs))
+        })
     }
 
     /// Whether a response is like those that its request gets when it is the first.
     fn has_passed(&self, index: usize, response: &ApiResponse) -> bool {
-        let as_first = self.serial.runs.iter().filter(|run| run.order.first() == Some(&index));
-        let usual = Vec::from_iter(as_first.map(|run| &run.responses[index]));
-        response.is_success() && !super::answers::lacks_result(response, &usual)
+        let mut usual = self.serial.first_responses(index);
+        if usual.is_empty() {
+            // Both are the same request.
+            usual = self.serial.first_responses(0);
+        }
+        self.style.read(response, &usual, &[]) == Answer::Acknowledged
+    }
+}
+
+impl CallEvidence {
+    /// Its name, like `POST /charges`.
+    pub fn repeated_call(&self) -> Option<&str> {
+        outgoing::repeated(&self.trial, &self.serial.runs)
     }
 }
 
@@ -133,11 +239,12 @@ mod tests {
         for (name, expected) in STORED {
             let text = std::fs::read_to_string(folder.join(format!("{name}.json"))).unwrap();
             let fields = match serde_json::from_str(&text).unwrap() {
-                Evidence::State(it) => it.wrong_fields(),
-                Evidence::Precondition(it) => Vec::from_iter(it.is_violated().then(|| FieldId::new("both", "passed"))),
-                Evidence::List(it) => it.mismatch().into_iter().flatten().collect(),
+                Evidence::State(it) => Vec::from_iter(it.wrong_fields().iter().map(FieldId::name)),
+                Evidence::Precondition(it) => Vec::from_iter(it.is_violated().then(|| "both passed".into())),
+                Evidence::Calls(it) => Vec::from_iter(it.repeated_call().map(String::from)),
+                Evidence::List(it) => it.mismatch().iter().flatten().map(FieldId::name).collect(),
             };
-            assert_eq!(Vec::from_iter(fields.iter().map(FieldId::name)), *expected, "{name}");
+            assert_eq!(fields, *expected, "{name}");
         }
         assert_eq!(std::fs::read_dir(folder).unwrap().count(), STORED.len());
     }

@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 
+use super::view::View;
+
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Observation {
@@ -44,7 +46,7 @@ pub(crate) struct OwnObject {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Reading {
-    pub view: String,
+    pub view: View,
     /// The status of a read that has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<u16>,

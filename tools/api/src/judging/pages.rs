@@ -7,13 +7,16 @@ use serde_json::{Value, json};
 
 use super::answers::{ApiResponse, FAILURE_WORDS, admits_failure, lacks_result};
 use super::observation::Reading;
-use crate::recording::request::{bare_path, is_variable, without_origin};
-use crate::recording::second_user::renamed;
+use super::view::ViewKind;
+use crate::text::renamed;
+use crate::text::{bare_path, is_variable, without_origin};
 
 /// These do not end a line. So a row of a table is one line.
 const INLINE_TAGS: [&str; 12] = ["a", "b", "code", "em", "i", "input", "label", "small", "span", "strong", "td", "th"];
 /// In an envelope, these take the place of the status.
 const CODE_FIELDS: [&str; 3] = ["code", "errno", "status"];
+/// Between the lines of a page that have one shape.
+pub(super) const LINE_SEPARATOR: &str = " | ";
 /// A word this long with digits and letters is an id.
 const MIN_ID_BYTES: usize = 6;
 
@@ -49,9 +52,9 @@ pub(crate) fn own_lines(page: &str, other: &str) -> Vec<String> {
 }
 
 /// In HTML each shape of a line is a field, so that one line can be masked.
-pub(crate) fn reading(view: &str, response: &ApiResponse) -> Reading {
+pub(crate) fn reading(step: &str, response: &ApiResponse) -> Reading {
     if !response.is_success() {
-        return Reading { view: view.into(), error: Some(response.status), found: Vec::new() };
+        return Reading { view: ViewKind::Read.of(step), error: Some(response.status), found: Vec::new() };
     }
     let mut by_shape: BTreeMap<String, Vec<String>> = BTreeMap::new();
     if response.json.is_null() {
@@ -60,10 +63,10 @@ pub(crate) fn reading(view: &str, response: &ApiResponse) -> Reading {
     // The judge reads the names of fields, so the words of a line must not be one.
     let field = |(shape, mut lines): (String, Vec<String>)| {
         lines.sort();
-        (format!("line {:x}", base::Fingerprint::of(&shape)), json!(lines.join(" | ")))
+        (format!("line {:x}", base::Fingerprint::of(&shape)), json!(lines.join(LINE_SEPARATOR)))
     };
     let value = if response.json.is_null() { by_shape.into_iter().map(field).collect() } else { response.json.clone() };
-    Reading { view: view.into(), error: None, found: vec![value] }
+    Reading { view: ViewKind::Read.of(step), error: None, found: vec![value] }
 }
 
 /// A line without times of day and random ids.

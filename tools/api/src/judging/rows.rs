@@ -5,48 +5,25 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use openapi::{is_id, words};
+use openapi::is_id;
 use serde_json::Value;
 use stores::{Row, RowChange, Table};
 
 use super::observation::{Observation, Reading};
 use super::state::{FieldId, looks_like_id, without_times};
+use super::view::ViewKind;
 use crate::file::template::plain_text;
-use crate::recording::request::noun;
+use crate::text::noun;
 
 pub(crate) mod alignment;
 
 /// The field that names a row which was there before.
 pub(crate) const KEY: &str = "(row)";
-pub(crate) const NEW: &str = "new ";
-const CHANGED: &str = "changed ";
-
-/// Frameworks join the words of a name, so these count anywhere in it.
-const BOOKKEEPING_PARTS: [&str; 9] =
-    ["activit", "cookie", "queue", "session", "cache", "token", "histor", "statistic", "analytic"];
-const BOOKKEEPING_WORDS: [&str; 5] = ["job", "outbox", "logging", "audit", "stat"];
-/// These end like the name of a log.
-const NO_LOGS: [&str; 4] = ["backlog", "blog", "catalog", "dialog"];
-
-/// Whether a table is ignored by default.
-pub(crate) fn is_bookkeeping(table: &str) -> bool {
-    let name = table.rsplit('.').next().unwrap_or_default();
-    words(name).iter().any(|word| {
-        let singular = word.trim_end_matches('s');
-        let is_log = singular.ends_with("log") && !NO_LOGS.iter().any(|it| singular.ends_with(it));
-        is_log || BOOKKEEPING_PARTS.iter().any(|it| word.contains(it)) || BOOKKEEPING_WORDS.contains(&singular)
-    })
-}
-
-/// The table of a view like `new orders`.
-pub(crate) fn table_of(view: &str) -> &str {
-    view.split_once(' ').map_or(view, |(_, table)| table)
-}
 
 /// A row in which only masked columns have changed is no changed row.
 pub(super) fn without_masked_updates(observation: &Observation, masks: &BTreeSet<String>) -> Observation {
     let mut observation = observation.clone();
-    for Reading { view, found, .. } in observation.readings.iter_mut().filter(|it| it.view.starts_with(CHANGED)) {
+    for Reading { view, found, .. } in observation.readings.iter_mut().filter(|it| it.view.kind == ViewKind::Changed) {
         let is_compared = |column: &String| column != KEY && !masks.contains(&FieldId::new(view, column).name());
         found.retain(|row| row.as_object().is_some_and(|cells| cells.keys().any(is_compared)));
     }
@@ -118,12 +95,12 @@ impl RowReader<'_> {
         }
         // Applications often delete the rows of a list, and insert them again.
         let (new, deleted) = (without(&new, &deleted), without(&deleted, &new));
-        let reading = |(kind, rows): (&str, Vec<Row>)| Reading {
-            view: format!("{kind}{table}"),
+        let reading = |(kind, rows): (ViewKind, Vec<Row>)| Reading {
+            view: kind.of(table),
             error: None,
             found: rows.into_iter().map(|row| super::observation::redacted("", &row.into())).collect(),
         };
-        let views = [(NEW, new), (CHANGED, changed), ("deleted ", deleted)];
+        let views = [(ViewKind::New, new), (ViewKind::Changed, changed), (ViewKind::Deleted, deleted)];
         views.into_iter().filter(|(_, rows)| !rows.is_empty()).map(reading).collect()
     }
 

@@ -15,7 +15,9 @@ use serde_json::Value;
 use self::values::ValueReader;
 use super::answers::FAILURE_WORDS;
 use super::observation::{Observation, Reading};
+use super::pages::LINE_SEPARATOR;
 use super::rows::without_masked_updates;
+use super::view::View;
 
 mod values;
 
@@ -41,7 +43,7 @@ pub(crate) struct ApiState {
 
 #[derive(Clone, Debug, Default, PartialEq)]
 struct ViewState {
-    name: String,
+    name: View,
     fields: Fields,
     /// The objects of each list, by its path.
     rows: BTreeMap<String, Vec<Fields>>,
@@ -50,7 +52,7 @@ struct ViewState {
 /// One field of one view, or the combination of some fields in the rows of a list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FieldId {
-    pub view: String,
+    pub view: View,
     /// Like `items[].name`, or for a combination `items[].{name, status}`.
     pub field: String,
     /// For a combination: the path of the list, and those of the fields.
@@ -58,15 +60,15 @@ pub(crate) struct FieldId {
 }
 
 impl FieldId {
-    pub fn new(view: &str, field: &str) -> FieldId {
-        FieldId { view: view.into(), field: field.into(), rows: None }
+    pub fn new(view: &View, field: &str) -> FieldId {
+        FieldId { view: view.clone(), field: field.into(), rows: None }
     }
 
-    fn of_rows(view: &str, list: &str, columns: &[&String]) -> FieldId {
+    fn of_rows(view: &View, list: &str, columns: &[&String]) -> FieldId {
         let names = Vec::from_iter(columns.iter().map(|column| column[list.len()..].trim_start_matches('.')));
         let field = format!("{list}.{{{}}}", names.join(", ")).trim_start_matches('.').into();
         FieldId {
-            view: view.into(),
+            view: view.clone(),
             field,
             rows: Some((list.into(), columns.iter().map(|it| (*it).clone()).collect())),
         }
@@ -103,20 +105,24 @@ impl ApiState {
     }
 
     /// The name and the fields of each view, in the order of the reads.
-    pub fn views(&self) -> impl Iterator<Item = (&str, &Fields)> {
-        self.views.iter().map(|view| (view.name.as_str(), &view.fields))
+    pub fn views(&self) -> impl Iterator<Item = (&View, &Fields)> {
+        self.views.iter().map(|view| (&view.name, &view.fields))
+    }
+
+    pub fn is_of_rows(&self) -> bool {
+        self.observation.is_of_rows
     }
 
     pub fn is_empty(&self) -> bool {
         self.views.is_empty()
     }
 
-    pub fn view(&self, name: &str) -> Option<&Fields> {
+    pub fn view(&self, name: &View) -> Option<&Fields> {
         self.view_state(name).map(|view| &view.fields)
     }
 
     /// Whether a view has this `(status)`.
-    pub fn has_status(&self, view: &str, status: &str) -> bool {
+    pub fn has_status(&self, view: &View, status: &str) -> bool {
         self.view(view).is_some_and(|fields| fields[STATUS] == [status])
     }
 
@@ -158,9 +164,28 @@ impl ApiState {
             .collect()
     }
 
-    /// How many objects or rows a view has.
-    pub fn count(&self, view: &str) -> usize {
-        self.observation.readings.iter().find(|reading| reading.view == view).map_or(0, |reading| reading.found.len())
+    /// The objects or rows of a view.
+    pub fn found(&self, view: &View) -> &[Value] {
+        self.observation.readings.iter().find(|reading| reading.view == *view).map_or(&[], |reading| &reading.found)
+    }
+
+    /// Whether a view has the rows of another state, only more often.
+    pub fn has_copies_of(&self, other: &ApiState, view: &View, masks: &BTreeSet<String>) -> bool {
+        let distinct_rows = |state: &ApiState| {
+            let mut rows = state.view_state(view).and_then(|it| it.rows.get("")).cloned().unwrap_or_default();
+            rows.iter_mut().for_each(|row| row.retain(|column, _| !masks.contains(&FieldId::new(view, column).name())));
+            BTreeSet::from_iter(rows)
+        };
+        self.found(view).len() > other.found(view).len() && distinct_rows(self) == distinct_rows(other)
+    }
+
+    /// Whether a list of a page has more entries than in another state, or a line comes more often.
+    pub fn shows_more_than(&self, other: &ApiState) -> bool {
+        let count = |values: &[String]| values.iter().map(|it| it.split(LINE_SEPARATOR).count()).sum::<usize>();
+        self.views.iter().any(|view| {
+            let Some(theirs) = other.view(&view.name) else { return false };
+            view.fields.iter().any(|(field, ours)| theirs.get(field).is_some_and(|theirs| count(ours) > count(theirs)))
+        })
     }
 
     fn without_new_objects(&self) -> ApiState {
@@ -198,8 +223,8 @@ impl ApiState {
         self.differences(other, &BTreeSet::new()).iter().map(FieldId::name).collect()
     }
 
-    fn view_state(&self, name: &str) -> Option<&ViewState> {
-        self.views.iter().find(|view| view.name == name)
+    fn view_state(&self, name: &View) -> Option<&ViewState> {
+        self.views.iter().find(|view| view.name == *name)
     }
 
     pub fn values(&self, id: &FieldId) -> Cow<'_, [String]> {

@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use super::views::{self, StateView};
+use crate::abort::Sent;
 use crate::file::{ApiFile, ApiOperation, OperationKind};
-use crate::judging::answers::ApiResponse;
 use crate::judging::model::{Execution, Order};
 use crate::judging::observation::{Observation, Reading};
-use crate::sending::channel::{Sent, attempt};
+use crate::sending::TestedApp;
 use crate::sending::objects::{self, FilledRequest};
-use crate::session::ApiSession;
 
 /// One or two operations, and how to look at their effect.
 #[derive(Clone)]
@@ -41,27 +40,26 @@ impl Experiment {
     }
 
     /// All requests are filled before any is sent, so that all have the same `{etag}`.
-    pub async fn prepare(&self, session: &mut ApiSession) -> Sent<(Execution, Vec<FilledRequest>)> {
-        let set = views::prepare(session, &self.operations, &self.views).await?;
-        session.channel.sleep(self.task_wait).await?;
+    pub async fn prepare(&self, app: &mut TestedApp) -> Sent<(Execution, Vec<FilledRequest>)> {
+        let set = views::prepare(app, &self.operations, &self.views).await?;
+        app.channel.sleep(self.task_wait).await?;
         let mut requests = Vec::new();
         for (operation, variant) in self.operations.iter().zip(&self.variants) {
-            requests.push(objects::fill(session, set, operation, *variant).await?);
+            requests.push(objects::fill(app, set, operation, *variant).await?);
         }
-        let responses = vec![ApiResponse::default(); requests.len()];
-        Ok((Execution { set, responses, ..Execution::default() }, requests))
+        Ok((Execution::new(set, requests.len()), requests))
     }
 
-    pub async fn run_in_turn(&self, session: &mut ApiSession, order: &Order) -> Sent<Execution> {
-        let (mut execution, requests) = self.prepare(session).await?;
-        self.send_in_turn(session, &mut execution, &requests, order, Duration::ZERO).await?;
-        self.observe(session, &mut execution).await?;
+    pub async fn run_in_turn(&self, app: &mut TestedApp, order: &Order) -> Sent<Execution> {
+        let (mut execution, requests) = self.prepare(app).await?;
+        self.send_in_turn(app, &mut execution, &requests, order, Duration::ZERO).await?;
+        self.observe(app, &mut execution).await?;
         Ok(execution)
     }
 
     pub async fn send_in_turn(
         &self,
-        session: &mut ApiSession,
+        app: &mut TestedApp,
         execution: &mut Execution,
         requests: &[FilledRequest],
         order: &Order,
@@ -69,24 +67,19 @@ impl Experiment {
     ) -> Sent<()> {
         for &index in order {
             if !execution.order.is_empty() {
-                session.channel.sleep(pause).await?;
+                app.channel.sleep(pause).await?;
             }
             let operation = &self.operations[index];
-            let response = objects::send(session, execution.set, operation, &requests[index]).await?;
+            let response = objects::send(app, execution.set, operation, &requests[index]).await?;
             if response.is_inconclusive() {
                 return Err(response.failure(&operation.request));
             }
             if response.is_success() {
-                session.record.add_success(operation);
+                app.results.add_success(operation);
             }
-            if execution.order.contains(&index) {
-                execution.retry = Some(response);
-            } else {
-                execution.responses[index] = response;
-            }
-            execution.order.push(index);
+            execution.add_turn(index, response);
         }
-        self.recreate_parent(session, execution).await
+        self.recreate_parent(app, execution).await
     }
 
     /// The index of the operation that deletes a parent of the other's object.
@@ -100,25 +93,25 @@ impl Experiment {
     }
 
     /// An orphan shows once its parent exists again.
-    pub async fn recreate_parent(&self, session: &mut ApiSession, execution: &Execution) -> Sent<()> {
-        let deleted = self.parent_deletion(&session.api).filter(|index| execution.responses[*index].is_success());
-        let Some(resource) = deleted.and_then(|index| session.api.resource(&self.operations[index].resource)) else {
+    pub async fn recreate_parent(&self, app: &mut TestedApp, execution: &Execution) -> Sent<()> {
+        let deleted = self.parent_deletion(&app.api).filter(|index| execution.responses[*index].is_success());
+        let Some(resource) = deleted.and_then(|index| app.api.resource(&self.operations[index].resource)) else {
             return Ok(());
         };
         let Some(recreate) = resource.recreate.clone() else { return Ok(()) };
         let name = format!("recreate {}", resource.name);
-        let request = objects::fill_for(session, execution.set, None, &recreate)?;
-        let response = session.client.send(&name, &request).await?;
+        let request = objects::fill_for(app, execution.set, None, &recreate)?;
+        let response = app.client.send(&name, &request).await?;
         if response.is_inconclusive() { Err(response.failure(&recreate)) } else { Ok(()) }
     }
 
-    pub async fn observe(&self, session: &mut ApiSession, execution: &mut Execution) -> Sent<()> {
+    pub async fn observe(&self, app: &mut TestedApp, execution: &mut Execution) -> Sent<()> {
         if execution.state.is_empty() {
             let is_accepted = execution.responses.iter().any(|response| response.status == 202);
             let wait = if is_accepted { objects::ACCEPTED_WAIT } else { Duration::ZERO };
-            session.channel.sleep(wait.max(self.task_wait)).await?;
+            app.channel.sleep(wait.max(self.task_wait)).await?;
         }
-        let mut observation = Observation::from(views::observe(session, execution.set, &self.views).await?);
+        let mut observation = Observation::from(views::observe(app, execution.set, &self.views).await?);
         // One request's duplicate stays one when it has moved to another page.
         let is_unread = |moved: &&Reading| observation.readings.iter().all(|reading| reading.view != moved.view);
         let moved = execution.state.duplicates().filter(|_| self.operations.len() == 1).filter(is_unread);
@@ -126,17 +119,4 @@ impl Experiment {
         execution.state = observation.into();
         Ok(())
     }
-}
-
-/// Sends an operation alone, and records if it fails. A comparison of failures shows nothing.
-pub(crate) async fn require_success(session: &mut ApiSession, operation: &ApiOperation) -> Sent<()> {
-    let mut alone = Experiment::new(&session.api, std::slice::from_ref(operation));
-    // Neither does one whose rows cannot be seen.
-    alone.views.retain(|view| view.table.is_some());
-    let execution = alone.run_in_turn(session, &vec![0]).await;
-    let result = attempt(execution.and_then(|mut run| run.responses.remove(0).success(&operation.request)))?;
-    if let Err(why) = &result {
-        session.record.never_worked.insert(operation.name.clone(), why.clone());
-    }
-    Ok(result.map(drop)?)
 }

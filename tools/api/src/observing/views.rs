@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::rows;
+use crate::abort::Sent;
 use crate::file::template::{LISTED, RequestTemplate, field_at, plain_text, whole_field};
 use crate::file::{ApiFile, ApiOperation, ApiResource, OperationKind};
 use crate::judging::answers::ApiResponse;
@@ -10,13 +10,14 @@ use crate::judging::lists::entries;
 use crate::judging::model::SetId;
 use crate::judging::observation::{Observation, Reading};
 use crate::judging::state::ApiState;
-use crate::sending::channel::Sent;
+use crate::judging::view::{View, ViewKind};
+use crate::sending::TestedApp;
 use crate::sending::objects::{self, ApiObject, FilledRequest};
-use crate::session::ApiSession;
+use crate::sending::rows;
 
 #[derive(Clone, Debug)]
 pub(crate) struct StateView {
-    pub name: String,
+    pub name: View,
     pub request: RequestTemplate,
     /// The resource whose objects it reads; empty for any other read.
     pub resource: String,
@@ -31,7 +32,7 @@ pub(crate) struct StateView {
 impl StateView {
     pub fn rows(table: &str) -> StateView {
         StateView {
-            name: format!("row of {table}"),
+            name: ViewKind::OwnRows.of(table),
             table: Some(table.into()),
             ..StateView::plain(&RequestTemplate::default())
         }
@@ -39,7 +40,7 @@ impl StateView {
 
     pub fn plain(request: &RequestTemplate) -> StateView {
         StateView {
-            name: request.endpoint(),
+            name: ViewKind::Read.of(&request.endpoint()),
             request: request.clone(),
             resource: String::new(),
             of_results: false,
@@ -50,11 +51,11 @@ impl StateView {
 
     pub fn item(resource: &ApiResource) -> Option<StateView> {
         let view = resource.read.as_ref().map(StateView::plain).or_else(|| StateView::entry(resource))?;
-        Some(StateView { name: resource.name.clone(), resource: resource.name.clone(), ..view })
+        Some(StateView { name: ViewKind::Read.of(&resource.name), resource: resource.name.clone(), ..view })
     }
 
     pub fn entry(resource: &ApiResource) -> Option<StateView> {
-        let name = format!("listed {}", resource.name);
+        let name = ViewKind::Listed.of(&resource.name);
         Some(StateView {
             name,
             resource: resource.name.clone(),
@@ -64,7 +65,7 @@ impl StateView {
     }
 
     pub fn for_results(self) -> StateView {
-        StateView { name: format!("new {}", self.name), of_results: true, ..self }
+        StateView { name: self.name.of_results(), of_results: true, ..self }
     }
 }
 
@@ -96,25 +97,25 @@ pub(crate) fn for_operations(api: &ApiFile, operations: &[ApiOperation]) -> Vec<
 }
 
 /// Creates the objects of a trial that will be observed with these views.
-pub(crate) async fn prepare(session: &mut ApiSession, operations: &[ApiOperation], views: &[StateView]) -> Sent<SetId> {
+pub(crate) async fn prepare(app: &mut TestedApp, operations: &[ApiOperation], views: &[StateView]) -> Sent<SetId> {
     let needed = Vec::from_iter(views.iter().filter_map(|view| view.table.as_ref()));
     if !needed.is_empty() {
-        rows::require(session, &needed).await?;
+        rows::require(app, &needed).await?;
     }
-    objects::prepare(session, operations).await
+    objects::prepare(app, operations).await
 }
 
-pub(crate) async fn observe(session: &mut ApiSession, set: SetId, views: &[StateView]) -> Sent<ApiState> {
-    objects::find_listed_keys(session, set).await?;
-    let mut observation = session.objects.observation(&session.api, set);
+pub(crate) async fn observe(app: &mut TestedApp, set: SetId, views: &[StateView]) -> Sent<ApiState> {
+    objects::find_listed_keys(app, set).await?;
+    let mut observation = app.objects.observation(&app.api, set);
     let has_rows = views.iter().any(|view| view.table.is_some());
-    let mut rows = if has_rows { rows::of_trial(session, &observation).await? } else { Default::default() };
+    let mut rows = if has_rows { rows::of_trial(app, &observation).await? } else { Default::default() };
     for view in views {
         let reading = match &view.table {
             Some(table) => {
                 Some(Reading { view: view.name.clone(), error: None, found: rows.remove(table).unwrap_or_default() })
             }
-            None => read_view(session, set, view, &mut observation).await?,
+            None => read_view(app, set, view, &mut observation).await?,
         };
         observation.readings.extend(reading);
     }
@@ -122,8 +123,8 @@ pub(crate) async fn observe(session: &mut ApiSession, set: SetId, views: &[State
 }
 
 /// The same, but an object that may be on another page of a list counts as missing there.
-pub(crate) async fn observe_whole_lists(session: &mut ApiSession, set: SetId, views: &[StateView]) -> Sent<ApiState> {
-    let mut observation = Observation::from(observe(session, set, views).await?);
+pub(crate) async fn observe_whole_lists(app: &mut TestedApp, set: SetId, views: &[StateView]) -> Sent<ApiState> {
+    let mut observation = Observation::from(observe(app, set, views).await?);
     let unread = views.iter().filter(|view| observation.readings.iter().all(|reading| reading.view != view.name));
     let unread = Vec::from_iter(unread.map(|view| Reading { view: view.name.clone(), ..Reading::default() }));
     observation.readings.extend(unread);
@@ -132,13 +133,13 @@ pub(crate) async fn observe_whole_lists(session: &mut ApiSession, set: SetId, vi
 
 /// Also sets the clock of the observation.
 async fn read_view(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     set: SetId,
     view: &StateView,
     observation: &mut Observation,
 ) -> Sent<Option<Reading>> {
-    let all = session.objects.in_set(set);
-    let is_replaced = |object: &&ApiObject| session.objects.is_replaced(set, object);
+    let all = app.objects.in_set(set);
+    let is_replaced = |object: &&ApiObject| app.objects.is_replaced(set, object);
     let parents = view.request.resource_names();
     if all.iter().filter(is_replaced).any(|it| it.resource != view.resource && parents.contains(it.resource.as_str())) {
         return Ok(None);
@@ -148,17 +149,17 @@ async fn read_view(
     let own = Vec::from_iter(own.cloned());
     let is_one_read = view.resource.is_empty() || view.is_entry;
     let targets = if is_one_read { vec![None] } else { own.iter().map(Some).collect() };
-    let of_item = session.api.resource(&view.resource).filter(|it| it.read.as_ref() == Some(&view.request));
+    let of_item = app.api.resource(&view.resource).filter(|it| it.read.as_ref() == Some(&view.request));
     let missing = of_item.map(|resource| resource.missing.clone()).unwrap_or_default();
     let has_listed_key = of_item.is_some_and(ApiResource::has_listed_key);
-    objects::find_existing(session, &view.request).await?;
+    objects::find_existing(app, &view.request).await?;
     let mut found = Vec::new();
     for object in targets {
         if has_listed_key && object.is_some_and(|object| object.fields.get(LISTED).is_none()) {
             continue;
         }
-        let request = objects::fill_for(session, set, object, &view.request)?;
-        let response = session.client.send(&format!("read {}", view.resource), &request).await?;
+        let request = objects::fill_for(app, set, object, &view.request)?;
+        let response = app.client.send(&format!("read {}", view.resource), &request).await?;
         if response.is_inconclusive() {
             return Err(response.failure(&view.request));
         }
@@ -171,27 +172,22 @@ async fn read_view(
             return Ok(Some(Reading { view: view.name.clone(), error: Some(response.meaning), found: Vec::new() }));
         }
         if view.is_entry {
-            let Some(entries) = own_entries(session, view, &own, &response) else { return Ok(None) };
+            let Some(entries) = own_entries(app, view, &own, &response) else { return Ok(None) };
             found = entries;
         } else {
             found.push(if response.json.is_null() { response.text.trim().into() } else { response.json });
         }
     }
     if !view.resource.is_empty() {
-        found.retain(|value| !session.objects.is_of_other_set(set, &value.to_string()));
+        found.retain(|value| !app.objects.is_of_other_set(set, &value.to_string()));
     }
     Ok(Some(Reading { view: view.name.clone(), error: None, found }))
 }
 
 /// `None` if one of the objects may be on another page.
-fn own_entries(
-    session: &mut ApiSession,
-    view: &StateView,
-    own: &[ApiObject],
-    response: &ApiResponse,
-) -> Option<Vec<Value>> {
+fn own_entries(app: &mut TestedApp, view: &StateView, own: &[ApiObject], response: &ApiResponse) -> Option<Vec<Value>> {
     let entries = entries(&response.json)?;
-    let key = session.api.resource(&view.resource).and_then(ApiResource::key_field);
+    let key = app.api.resource(&view.resource).and_then(ApiResource::key_field);
     let has_key = |entry: &Value, object: &ApiObject| {
         let key = whole_field(key?);
         let listed = field_at(entry, key).or_else(|| field_at(entry, key.split_once('.')?.1))?;
@@ -203,7 +199,7 @@ fn own_entries(
     let is_own =
         |entry: &&Value| own.iter().any(|object| has_key(entry, object) == Some(true) || has_marker(entry, object));
     let found = Vec::from_iter(entries.iter().filter(is_own).cloned());
-    let longest = session.longest_lists.entry(view.request.path.clone()).or_default();
+    let longest = app.objects.longest_lists.entry(view.request.path.clone()).or_default();
     // Only a page that is shorter than another is known to be the last.
     let is_whole = entries.is_empty() || entries.len() < *longest;
     *longest = entries.len().max(*longest);
@@ -212,15 +208,15 @@ fn own_entries(
 
 /// Looks in its list for the object of a creation that has returned none, and adds it to the set.
 pub(crate) async fn find_created(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     set: SetId,
     creation: &ApiOperation,
     request: &FilledRequest,
 ) -> Sent<bool> {
-    let resource = session.api.resource(&creation.resource).cloned().unwrap_or_default();
+    let resource = app.api.resource(&creation.resource).cloned().unwrap_or_default();
     let (Some(list), Some(marker)) = (&resource.list, request.marker()) else { return Ok(false) };
-    let read = objects::fill_for(session, set, None, list)?;
-    let response = session.client.send(&format!("list {}", resource.name), &read).await?;
+    let read = objects::fill_for(app, set, None, list)?;
+    let response = app.client.send(&format!("list {}", resource.name), &read).await?;
     let own = entries(&response.json).into_iter().flatten().find(|entry| entry.to_string().contains(&marker));
     let Some(entry) = own.filter(|entry| entry.is_object()) else { return Ok(false) };
     // The response to a creation may have the object in an envelope.
@@ -231,15 +227,15 @@ pub(crate) async fn find_created(
         json[envelope] = entry.clone();
     }
     let created = ApiResponse { status: 201, meaning: 201, json, ..ApiResponse::default() };
-    objects::note_response(session, set, creation, request, &created);
-    let mut created = session.objects.in_set(set).iter().filter(|it| it.is_result && it.resource == resource.name);
+    objects::note_response(app, set, creation, request, &created);
+    let mut created = app.objects.in_set(set).iter().filter(|it| it.is_result && it.resource == resource.name);
     Ok(resource.item().is_none() || created.all(|object| object.path.is_some()))
 }
 
 /// Whether the list of a view lacks this text, and has no further page.
-pub(crate) async fn is_unlisted(session: &mut ApiSession, set: SetId, view: &StateView, marker: &str) -> Sent<bool> {
-    let read = objects::fill_for(session, set, None, &view.request)?;
-    let response = session.client.send(&format!("list {}", view.resource), &read).await?;
+pub(crate) async fn is_unlisted(app: &mut TestedApp, set: SetId, view: &StateView, marker: &str) -> Sent<bool> {
+    let read = objects::fill_for(app, set, None, &view.request)?;
+    let response = app.client.send(&format!("list {}", view.resource), &read).await?;
     let wanted = [ApiObject::with_marker(marker)];
-    Ok(response.is_success() && own_entries(session, view, &wanted, &response).is_some_and(|own| own.is_empty()))
+    Ok(response.is_success() && own_entries(app, view, &wanted, &response).is_some_and(|own| own.is_empty()))
 }

@@ -2,19 +2,21 @@
 //!
 //! All texts are those of the trial. A serial run has sent its own, which are shown as the trial's.
 
-use std::collections::BTreeSet;
+use std::time::Duration;
 
 use base::units::show_duration;
 use history::Datum;
 
 use crate::file::ApiOperation;
 use crate::judging::answers::ApiResponse;
-use crate::judging::evidence::{PreconditionEvidence, StateEvidence};
-use crate::judging::model::{Execution, SerialModel};
+use crate::judging::evidence::{CallEvidence, PreconditionEvidence, StateEvidence};
+use crate::judging::model::Execution;
+use crate::judging::outgoing;
 use crate::judging::state::{FieldId, STATUS, TAG};
+use crate::judging::view::ViewKind;
 use crate::observing::experiment::Experiment;
-use crate::observing::serial::Violation;
 use crate::sending::objects;
+use crate::text::letter;
 
 const MAX_FURTHER_FIELDS: usize = 2;
 
@@ -24,19 +26,8 @@ pub(super) struct Explanation {
     pub facts: Vec<(&'static str, Datum)>,
 }
 
-/// What a request is called, by the index of its operation.
-pub(crate) fn letter(index: usize) -> &'static str {
-    ["A", "B"][index]
-}
-
-/// The start of a text from the application, on one line and without secrets.
-pub(crate) fn excerpt(text: &str) -> String {
-    const MAX_CHARACTERS: usize = 200;
-    draw::shorten(&Vec::from_iter(plan::secret::redact(text).split_whitespace()).join(" "), MAX_CHARACTERS)
-}
-
 /// `how` says how the trial was sent.
-pub(super) fn of_state(experiment: &Experiment, Violation { evidence, waited }: &Violation, how: &str) -> Explanation {
+pub(super) fn of_state(experiment: &Experiment, evidence: &StateEvidence, waited: Duration, how: &str) -> Explanation {
     let StateEvidence { trial, serial, .. } = evidence;
     let decisive = decisive_fields(evidence);
     let mut lines = requests(experiment, trial);
@@ -44,16 +35,17 @@ pub(super) fn of_state(experiment: &Experiment, Violation { evidence, waited }: 
         let row = |name: &str, run: &Execution| {
             format!("  {name}: {} ({})", value(experiment, trial, run, field), statuses(run))
         };
-        lines.push(format!("{}, {} later:", describe_field(experiment, field), show_duration(*waited)));
+        lines.push(format!("{}, {} later:", describe_field(experiment, field), show_duration(waited)));
         lines.push(row(how, trial));
-        lines.extend(one_of_each_order(serial).map(|run| row(&order_name(experiment, run), run)));
+        lines.extend(serial.one_of_each_order().map(|run| row(&order_name(experiment, run), run)));
     }
     let further = evidence.wrong_fields().into_iter().filter(|field| !decisive.contains(field));
     let further = Vec::from_iter(further.take(MAX_FURTHER_FIELDS).map(|field| field.name()));
     if !further.is_empty() {
         lines.push(format!("Also wrong: {}", further.join("; ")));
     }
-    let without_faults = one_of_each_order(serial).find(|run| run.order.len() == 1 && experiment.operations.len() == 1);
+    let without_faults =
+        serial.one_of_each_order().find(|run| run.order.len() == 1 && experiment.operations.len() == 1);
     let facts = without_faults.into_iter().flat_map(|run| {
         [
             ("field", describe_field(experiment, &decisive[0])),
@@ -67,9 +59,24 @@ pub(super) fn of_state(experiment: &Experiment, Violation { evidence, waited }: 
 pub(super) fn of_statuses(experiment: &Experiment, evidence: &PreconditionEvidence) -> Explanation {
     let mut lines = requests(experiment, &evidence.trial);
     lines.push(format!("at once: {}", statuses(&evidence.trial)));
-    let in_turn = one_of_each_order(&evidence.serial);
+    let in_turn = evidence.serial.one_of_each_order();
     lines.extend(in_turn.map(|run| format!("{}: {}", order_name(experiment, run), statuses(run))));
     Explanation { lines, facts: Vec::new() }
+}
+
+pub(super) fn of_calls(experiment: &Experiment, evidence: &CallEvidence, how: &str) -> Explanation {
+    let in_turn = evidence.serial.one_of_each_order().map(|run| (order_name(experiment, run), run));
+    let executions = Vec::from_iter([(how.to_string(), &evidence.trial)].into_iter().chain(in_turn));
+    let lines = [requests(experiment, &evidence.trial), call_lines(evidence, &executions)].concat();
+    Explanation { lines, facts: Vec::new() }
+}
+
+/// How often the repeated call has created something in each of these executions.
+pub(super) fn call_lines(evidence: &CallEvidence, executions: &[(String, &Execution)]) -> Vec<String> {
+    let call = evidence.repeated_call().unwrap_or_default();
+    let counts =
+        executions.iter().map(|(name, execution)| format!("  {name}: {}", outgoing::ids(execution, call).len()));
+    [format!("The calls `{call}` that have got an id of their own:")].into_iter().chain(counts).collect()
 }
 
 pub(super) fn of_list(experiment: &Experiment, trial: &Execution, heading: String, fields: &[FieldId]) -> Explanation {
@@ -82,13 +89,14 @@ pub(super) fn of_list(experiment: &Experiment, trial: &Execution, heading: Strin
 
 /// That an object exists matters more than its fields.
 pub(super) fn main_field(fields: &[FieldId]) -> &FieldId {
-    fields.iter().find(|id| id.field == STATUS && !id.view.starts_with("GET ")).unwrap_or(&fields[0])
+    let is_plain_read = |id: &FieldId| id.view.kind == ViewKind::Read && id.view.subject.starts_with("GET ");
+    fields.iter().find(|id| id.field == STATUS && !is_plain_read(id)).unwrap_or(&fields[0])
 }
 
 /// The main field, and for each order with which it agrees a field that does not.
 pub(super) fn decisive_fields(evidence: &StateEvidence) -> Vec<FieldId> {
     let mut decisive = vec![main_field(&evidence.wrong_fields()).clone()];
-    for run in one_of_each_order(&evidence.serial) {
+    for run in evidence.serial.one_of_each_order() {
         let differences = evidence.trial.state.differences(&run.state, &evidence.serial.masks);
         if !differences.iter().any(|field| decisive.contains(field)) {
             decisive.extend(differences.into_iter().next());
@@ -158,12 +166,12 @@ fn order_name(experiment: &Experiment, run: &Execution) -> String {
         [] => "neither".into(),
         [_] if experiment.operations.len() == 1 => "afterwards, without faults".into(),
         [0, 0] => "twice, without faults".into(),
-        [only] => format!("only {}", letter(only)),
-        [first, second, ..] => format!("{} then {}", letter(first), letter(second)),
+        _ => order_of_pair(run),
     }
 }
 
-pub(super) fn one_of_each_order(model: &SerialModel) -> impl Iterator<Item = &Execution> {
-    let mut orders = BTreeSet::new();
-    model.runs.iter().filter(move |run| orders.insert(&run.order))
+/// `A then B`, or `only A`.
+pub(super) fn order_of_pair(run: &Execution) -> String {
+    let letters = Vec::from_iter(run.order.iter().copied().map(letter)).join(" then ");
+    if run.order.len() == 1 { format!("only {letters}") } else { letters }
 }

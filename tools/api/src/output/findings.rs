@@ -1,123 +1,213 @@
-//! Names a violation, and records it with its evidence. Violations with one name count as one bug, so a
-//! name says what is probably broken, and not which pair has shown it.
+//! Names a violation, and makes its counterexample. Violations with one name count as one bug, so a name
+//! says what is probably broken, and not which pair has shown it.
+
+use std::time::Duration;
 
 use base::units::show_duration;
 use history::Datum;
 use report::AnomalyType;
 
+use super::cause::Cause;
 use super::explanation::{self, Explanation};
-use super::record::{ApiFinding, ApiRecord};
 use super::reproducer::{self, Symptom};
 use crate::file::template::{EXISTING, LOGIN_ID};
 use crate::file::{ApiFile, ApiOperation, OperationKind};
-use crate::judging::evidence::{Evidence, ListEvidence, PreconditionEvidence};
+use crate::judging::evidence::{CallEvidence, Evidence, ListEvidence, StateEvidence};
 use crate::judging::model::{Execution, SetId};
 use crate::judging::state::{FOUND, FieldId, MISSING, STATUS};
 use crate::observing::experiment::Experiment;
-use crate::observing::serial::Violation;
-use crate::sending::objects;
-use crate::session::ApiSession;
+use crate::proposing::pairs;
+use crate::record::ApiFinding;
+use crate::sending::{TestedApp, objects};
+use crate::text::letter;
 
+const AT_ONCE: &str = "at once";
 const WITH_FAULT: &str = "with the fault";
 
-pub(super) struct NamedBug {
+pub(crate) struct NamedBug {
     pub kind: AnomalyType,
     pub location: String,
 }
 
-pub(super) struct Counterexample {
-    pub bug: NamedBug,
-    pub trial: Execution,
-    pub explanation: Explanation,
-    pub script: Option<String>,
+pub(crate) struct Counterexample {
+    pub finding: ApiFinding,
     pub evidence: Evidence,
+    kind: AnomalyType,
+    /// The number of each of its requests in the history, with its letter.
+    requests: Vec<(i64, &'static str)>,
+    facts: Vec<(&'static str, Datum)>,
 }
 
-pub(crate) fn is_known_race(
-    record: &ApiRecord,
-    api: &ApiFile,
-    experiment: &Experiment,
-    fields: &[FieldId],
-    race: &Execution,
-) -> bool {
-    is_known(record, &name_race(api, experiment, explanation::main_field(fields), race))
+/// Makes the counterexamples of an experiment on fresh objects.
+pub(crate) struct Reporter<'a> {
+    pub app: &'a TestedApp,
+    pub experiment: &'a Experiment,
 }
 
-pub(crate) fn race(session: &mut ApiSession, experiment: &Experiment, violation: Violation) {
-    let trial = violation.evidence.trial.clone();
-    let decisive = explanation::decisive_fields(&violation.evidence);
-    let bug = name_race(&session.api, experiment, &decisive[0], &trial);
-    let explanation = explanation::of_state(experiment, &violation, "at once");
-    let can_compare = decisive.iter().all(|field| reproducer::can_compare(field, &violation.evidence));
-    let script = if can_compare { script(session, experiment, &bug, &Symptom::Fields(&decisive)) } else { None };
-    let evidence = Evidence::State(violation.evidence);
-    record(session, experiment, Counterexample { bug, trial, explanation, script, evidence });
+impl Counterexample {
+    pub(super) fn new(
+        bug: NamedBug,
+        operations: Vec<String>,
+        trial: &Execution,
+        Explanation { lines, facts }: Explanation,
+        evidence: Evidence,
+    ) -> Counterexample {
+        let first_tries = trial.responses.iter().enumerate().map(|(index, it)| (it.number, letter(index)));
+        // Only a single request is sent again.
+        let requests = first_tries.chain(trial.retry.iter().map(|it| (it.number, letter(0)))).collect();
+        let finding = ApiFinding {
+            location: bug.location,
+            operations,
+            explanation: lines,
+            fault: trial.fault.clone(),
+            ..ApiFinding::default()
+        };
+        Counterexample { finding, evidence, kind: bug.kind, requests, facts }
+    }
+
+    /// As the checker reads it. `script_file` is where its script is, if it has one.
+    pub fn for_history(&self, script_file: &str) -> Datum {
+        let ApiFinding { location, operations, explanation, fault, script, .. } = &self.finding;
+        let mut lines = explanation.clone();
+        let mut facts = self.facts.clone();
+        if let Some(fault) = fault {
+            lines.insert(operations.len(), format!("The fault: {fault}."));
+            facts.push(("fault_line", (operations.len() as i64).into()));
+        }
+        if script.is_some() {
+            lines.push(format!("`{script_file}` in the run folder shows it without assize."));
+        }
+        Datum::map([
+            ("kind", self.kind.name().into()),
+            ("location", location.as_str().into()),
+            ("requests", Datum::list(self.requests.iter().map(|(number, _)| Datum::from(*number)))),
+            ("letters", Datum::list(self.requests.iter().map(|(_, letter)| Datum::from(*letter)))),
+            ("explanation", Datum::list(lines.iter().map(|line| line.as_str().into()))),
+            ("facts", Datum::map(facts)),
+        ])
+    }
 }
 
-pub(crate) fn ignored_precondition(session: &mut ApiSession, experiment: &Experiment, evidence: PreconditionEvidence) {
-    let location = format!("two writes to one {} pass the same precondition", experiment.operations[0].resource);
-    let bug = NamedBug { kind: AnomalyType::IgnoredPrecondition, location };
-    let explanation = explanation::of_statuses(experiment, &evidence);
-    let script = script(session, experiment, &bug, &Symptom::Statuses);
-    let trial = evidence.trial.clone();
-    let evidence = Evidence::Precondition(evidence);
-    record(session, experiment, Counterexample { bug, trial, explanation, script, evidence });
+impl Reporter<'_> {
+    pub fn race(&self, evidence: Evidence, waited: Duration) -> Counterexample {
+        let experiment = self.experiment;
+        let bug = name_race(&self.app.api, experiment, &evidence);
+        let (explanation, script) = match &evidence {
+            Evidence::State(state) => {
+                let decisive = explanation::decisive_fields(state);
+                let can_compare = decisive.iter().all(|field| reproducer::can_compare(field, state));
+                let script = if can_compare { self.script(&bug, &Symptom::Fields(&decisive)) } else { None };
+                (explanation::of_state(experiment, state, waited, AT_ONCE), script)
+            }
+            Evidence::Precondition(statuses) => {
+                (explanation::of_statuses(experiment, statuses), self.script(&bug, &Symptom::Statuses))
+            }
+            Evidence::Calls(calls) => (explanation::of_calls(experiment, calls, AT_ONCE), None),
+            Evidence::List(_) => unreachable!("the engine compares no lists"),
+        };
+        let mut counterexample = self.of_trial(bug, explanation, evidence);
+        counterexample.finding.script = script;
+        counterexample
+    }
+
+    pub fn list_mismatch(&self, trial: &Execution, list: ListEvidence) -> Option<Counterexample> {
+        let fields = list.mismatch()?;
+        let ApiOperation { resource, kind, .. } = &self.experiment.operations[0];
+        let is_creation = *kind == OperationKind::Create;
+        let waited = show_duration(self.app.client.settings.settle);
+        let (location, heading) = if is_creation {
+            let heading =
+                format!("These still differed {waited} after A. A write to another {resource} repaired the list:");
+            (format!("the list lacks a new {resource}"), heading)
+        } else {
+            let heading = format!("These agreed before A, and still differ {waited} after it:");
+            (format!("the list does not follow a changed {resource}"), heading)
+        };
+        let bug = NamedBug { kind: AnomalyType::ListMismatch, location };
+        let explanation = explanation::of_list(self.experiment, trial, heading, &fields);
+        let script = if is_creation { None } else { self.script(&bug, &Symptom::Mismatch(&fields)) };
+        let operations = pairs::names(&self.experiment.operations);
+        let mut counterexample = Counterexample::new(bug, operations, trial, explanation, Evidence::List(list));
+        counterexample.finding.script = script;
+        Some(counterexample)
+    }
+
+    pub fn lost_or_repeated(&self, evidence: StateEvidence, waited: Duration) -> Counterexample {
+        // The search tells these apart by their faults.
+        let location = "an acknowledged request has not had its effect exactly once".into();
+        let bug = NamedBug { kind: AnomalyType::LostOrRepeatedRequest, location };
+        let how = if evidence.trial.fault.is_some() { WITH_FAULT } else { "during the load" };
+        self.of_trial(bug, explanation::of_state(self.experiment, &evidence, waited, how), Evidence::State(evidence))
+    }
+
+    pub fn half_done(&self, evidence: Evidence, waited: Duration) -> Counterexample {
+        let endpoint = self.experiment.operations[0].request.endpoint();
+        let (location, explanation) = match &evidence {
+            Evidence::State(state) => {
+                let mut explanation = explanation::of_state(self.experiment, state, waited, WITH_FAULT);
+                let refusal = state.trial.retry.iter().filter(|retry| !retry.is_success());
+                explanation.lines.extend(refusal.map(|retry| format!("The last try got {}", retry.describe())));
+                let location = match state.trial.retry {
+                    Some(_) => format!("`{endpoint}` fails halfway, and sending it again does not repair that"),
+                    None => format!("`{endpoint}` succeeds, but leaves another state than without the fault"),
+                };
+                (location, explanation)
+            }
+            Evidence::Calls(calls) => {
+                (name_repeated_call(calls), explanation::of_calls(self.experiment, calls, WITH_FAULT))
+            }
+            Evidence::Precondition(_) | Evidence::List(_) => unreachable!("these take two requests, or a list"),
+        };
+        self.of_trial(NamedBug { kind: AnomalyType::HalfDoneRequest, location }, explanation, evidence)
+    }
+
+    fn of_trial(&self, bug: NamedBug, mut explanation: Explanation, evidence: Evidence) -> Counterexample {
+        let Cause { lines, remedy, .. } = Cause::find(&evidence);
+        explanation.lines.extend(lines.into_iter().chain(remedy));
+        let trial = evidence.executions().map(|(trial, _)| trial.clone()).unwrap_or_default();
+        Counterexample::new(bug, pairs::names(&self.experiment.operations), &trial, explanation, evidence)
+    }
+
+    fn script(&self, bug: &NamedBug, symptom: &Symptom<'_>) -> Option<String> {
+        let Reporter { app, experiment } = *self;
+        let login = app.client.user_name("").unwrap_or_default();
+        let names = app.api.existing.keys().map(|name| format!("{EXISTING}{name}")).chain([LOGIN_ID.into()]);
+        let with_value = |name: String| Some((name.clone(), objects::lookup(app, SetId::default(), None, &name)?));
+        let ids = names.filter_map(with_value).collect();
+        reproducer::can_send(&app.api, experiment)
+            .then(|| reproducer::script(&app.api, login, &ids, experiment, &bug.location, symptom))
+    }
 }
 
-pub(crate) fn list_mismatch(session: &mut ApiSession, experiment: &Experiment, trial: &Execution, list: ListEvidence) {
-    let Some(fields) = list.mismatch() else { return };
-    let ApiOperation { resource, kind, .. } = &experiment.operations[0];
-    let (is_creation, waited) = (*kind == OperationKind::Create, show_duration(session.settings.settle));
-    let (location, heading) = if is_creation {
-        let heading =
-            format!("These still differed {waited} after A. A write to another {resource} repaired the list:");
-        (format!("the list lacks a new {resource}"), heading)
-    } else {
-        let heading = format!("These agreed before A, and still differ {waited} after it:");
-        (format!("the list does not follow a changed {resource}"), heading)
+pub(crate) fn name_race(api: &ApiFile, experiment: &Experiment, evidence: &Evidence) -> NamedBug {
+    let resource = &experiment.operations[0].resource;
+    let (kind, location) = match evidence {
+        Evidence::State(state) => {
+            return name_wrong_state(api, experiment, explanation::main_field(&state.wrong_fields()), &state.trial);
+        }
+        Evidence::Calls(calls) => (AnomalyType::RequestRace, name_repeated_call(calls)),
+        _ if experiment.operations.iter().all(|operation| api.is_conditional(operation)) => {
+            (AnomalyType::IgnoredPrecondition, format!("two writes to one {resource} pass the same precondition"))
+        }
+        _ => {
+            (AnomalyType::RequestRace, format!("two writes to one {resource} succeed, of which only one does in turn"))
+        }
     };
-    let bug = NamedBug { kind: AnomalyType::ListMismatch, location };
-    let explanation = explanation::of_list(experiment, trial, heading, &fields);
-    let script = if is_creation { None } else { script(session, experiment, &bug, &Symptom::Mismatch(&fields)) };
-    let evidence = Evidence::List(list);
-    record(session, experiment, Counterexample { bug, trial: trial.clone(), explanation, script, evidence });
+    NamedBug { kind, location }
 }
 
-pub(crate) fn lost_or_repeated(session: &mut ApiSession, experiment: &Experiment, violation: Violation) {
-    // The search tells these apart by their faults.
-    let location = "an acknowledged request has not had its effect exactly once".into();
-    let bug = NamedBug { kind: AnomalyType::LostOrRepeatedRequest, location };
-    let trial = violation.evidence.trial.clone();
-    let how = if trial.fault.is_some() { WITH_FAULT } else { "during the load" };
-    let explanation = explanation::of_state(experiment, &violation, how);
-    let evidence = Evidence::State(violation.evidence);
-    record(session, experiment, Counterexample { bug, trial, explanation, script: None, evidence });
+fn name_repeated_call(evidence: &CallEvidence) -> String {
+    format!("`{}` is called too often", evidence.repeated_call().unwrap_or_default())
 }
 
-pub(crate) fn half_done(session: &mut ApiSession, experiment: &Experiment, violation: Violation) {
-    let endpoint = experiment.operations[0].request.endpoint();
-    let trial = violation.evidence.trial.clone();
-    let location = match trial.retry {
-        Some(_) => format!("`{endpoint}` fails halfway, and sending it again does not repair that"),
-        None => format!("`{endpoint}` succeeds, but leaves another state than without the fault"),
-    };
-    let bug = NamedBug { kind: AnomalyType::HalfDoneRequest, location };
-    let mut explanation = explanation::of_state(experiment, &violation, WITH_FAULT);
-    let refusal = trial.retry.iter().filter(|retry| !retry.is_success());
-    explanation.lines.extend(refusal.map(|retry| format!("The last try got {}", retry.describe())));
-    let evidence = Evidence::State(violation.evidence);
-    record(session, experiment, Counterexample { bug, trial, explanation, script: None, evidence });
-}
-
-fn name_race(api: &ApiFile, experiment: &Experiment, wrong: &FieldId, race: &Execution) -> NamedBug {
+fn name_wrong_state(api: &ApiFile, experiment: &Experiment, wrong: &FieldId, race: &Execution) -> NamedBug {
     let of_kind = |kind| experiment.operations.iter().filter(move |operation| operation.kind == kind);
     if let Some(read) = of_kind(OperationKind::Read).next() {
         let location = format!("`{}` beside a write leaves the old state", read.request.endpoint());
         return NamedBug { kind: AnomalyType::StaleCache, location };
     }
-    let viewed = wrong.view.trim_start_matches("new ").trim_start_matches("listed ");
     // Two objects of one resource show the same bug.
-    let resource = api.original_name(viewed);
+    let resource = api.original_name(&wrong.view.subject);
     let is_on_resource = |operation: &&ApiOperation| operation.resource == resource;
     let overwrites = |update: &&ApiOperation| {
         is_on_resource(update)
@@ -146,69 +236,4 @@ fn name_race(api: &ApiFile, experiment: &Experiment, wrong: &FieldId, race: &Exe
         format!("`{}` is wrong", wrong.view)
     };
     NamedBug { kind: AnomalyType::RequestRace, location }
-}
-
-fn script(session: &ApiSession, experiment: &Experiment, bug: &NamedBug, symptom: &Symptom<'_>) -> Option<String> {
-    let login = session.client.user_name("").unwrap_or_default();
-    let names = session.api.existing.keys().map(|name| format!("{EXISTING}{name}")).chain([LOGIN_ID.into()]);
-    let with_value = |name: String| Some((name.clone(), objects::lookup(session, SetId::default(), None, &name)?));
-    let ids = names.filter_map(with_value).collect();
-    reproducer::can_send(&session.api, experiment)
-        .then(|| reproducer::script(&session.api, login, &ids, experiment, &bug.location, symptom))
-}
-
-fn is_known(record: &ApiRecord, bug: &NamedBug) -> bool {
-    record.findings.iter().any(|finding| finding.location == bug.location)
-}
-
-fn record(session: &mut ApiSession, experiment: &Experiment, counterexample: Counterexample) {
-    let operations = experiment.operations.iter().map(|operation| operation.name.clone()).collect();
-    record_named(session, operations, counterexample);
-    session.save_record();
-}
-
-/// Returns the entry in the record, unless the bug is known.
-pub(super) fn record_named(
-    session: &mut ApiSession,
-    operations: Vec<String>,
-    counterexample: Counterexample,
-) -> Option<&mut ApiFinding> {
-    let Counterexample { bug, trial, explanation, script, evidence } = counterexample;
-    if is_known(&session.record, &bug) {
-        return None;
-    }
-    let number = session.record.findings.len() + 1;
-    session
-        .write(&format!("observations-{number}.json"), &serde_json::to_string_pretty(&evidence).expect("plain data"));
-    let Explanation { lines: explanation, mut facts } = explanation;
-    let mut lines = explanation.clone();
-    if let Some(fault) = &trial.fault {
-        lines.insert(operations.len(), format!("The fault: {fault}."));
-        facts.push(("fault_line", (operations.len() as i64).into()));
-    }
-    if let Some(script) = &script {
-        let file = format!("reproduce-{number}.py");
-        session.write(&file, script);
-        lines.push(format!("`{file}` in the run folder shows it without assize."));
-    }
-    // Only a single request is sent again.
-    let letters = (0..trial.responses.len()).chain(trial.retry.iter().map(|_| 0)).map(explanation::letter);
-    session.channel.add_violation(Datum::map([
-        ("kind", bug.kind.name().into()),
-        ("location", bug.location.as_str().into()),
-        ("requests", Datum::list(trial.responses.iter().chain(&trial.retry).map(|it| it.number.into()))),
-        ("letters", Datum::list(letters.map(Datum::from))),
-        ("explanation", Datum::list(lines.iter().map(|line| line.as_str().into()))),
-        ("facts", Datum::map(facts)),
-    ]));
-
-    session.record.findings.push(ApiFinding {
-        location: bug.location,
-        operations,
-        explanation,
-        fault: trial.fault,
-        script,
-        is_only_in_rows: false,
-    });
-    session.record.findings.last_mut()
 }

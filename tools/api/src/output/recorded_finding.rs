@@ -1,5 +1,5 @@
-//! The finding of a recording: its requests, the steps before them, and the wrong rows and pages beside
-//! those of the serial orders.
+//! The finding of a recording: its requests, what their users see, the statement behind it, the rows that
+//! differ from those of the serial orders, and the steps before.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,66 +8,87 @@ use base::units::show_duration;
 use report::AnomalyType;
 use serde_json::Value;
 
-use super::explanation::{Explanation, decisive_fields, excerpt, letter, one_of_each_order, statuses};
-use super::findings::{self, Counterexample, NamedBug};
+use super::cause::Cause;
+use super::explanation::{Explanation, call_lines, decisive_fields, order_of_pair, statuses};
+use super::findings::{Counterexample, NamedBug};
+use super::row_lines::{RowTable, short};
 use crate::file::recording::{StepId, endpoint_of};
-use crate::file::template::plain_text;
 use crate::judging::evidence::{Evidence, StateEvidence};
-use crate::judging::model::Execution;
-use crate::judging::rows::{KEY, table_of};
+use crate::judging::model::{Execution, SerialModel};
+use crate::judging::repeats;
 use crate::judging::state::{FieldId, STATUS, looks_like_id};
+use crate::judging::view::{View, ViewKind};
 use crate::recording::browsers::LiveRequest;
-use crate::session::ApiSession;
+use crate::text::{excerpt, letter};
 
 const MAX_EARLIER_STEPS: usize = 8;
 const MAX_TABLES: usize = 3;
-const MAX_ROWS: usize = 3;
-const MAX_COLUMNS: usize = 4;
 const MAX_PAGE_FIELDS: usize = 3;
-const MAX_VALUE_CHARACTERS: usize = 40;
+/// A terminal gets further tables only as far as they fit into so many lines.
+const MAX_BRIEF_LINES: usize = 20;
 
-pub(crate) struct RecordedViolation {
+pub(crate) struct RecordedViolation<'a> {
     /// Those of the steps, as in `api.pairs`.
-    pub names: Vec<String>,
-    pub requests: Vec<LiveRequest>,
+    pub names: &'a [String],
+    pub requests: &'a [LiveRequest],
     /// The names of the writes before them.
     pub earlier: Vec<String>,
-    pub evidence: StateEvidence,
-    /// The recorded pages, if rows are the state.
-    pub pages: StateEvidence,
+    pub evidence: &'a Evidence,
     pub wait: Duration,
 }
 
-impl RecordedViolation {
-    pub fn record(mut self, session: &mut ApiSession) {
-        // The verdict does not need the bodies, and they may have tokens.
-        for run in self.evidence.serial.runs.iter_mut().chain([&mut self.evidence.trial]) {
-            run.responses.iter_mut().chain(&mut run.retry).for_each(|response| response.json = Value::Null);
-        }
+impl RecordedViolation<'_> {
+    pub fn counterexample(&self) -> Counterexample {
+        let cause = Cause::find(self.evidence);
         let page_lines = self.page_lines();
-        let is_visible = !page_lines.is_empty();
-        let mut lines =
-            Vec::from_iter(self.requests.iter().enumerate().map(|(index, it)| self.request_line(index, it)));
-        lines.extend(page_lines);
-        lines.extend(self.row_lines());
-        if !is_visible {
-            lines.push("No recorded page was seen to show it.".into());
+        let is_only_in_rows = page_lines.is_empty() && matches!(self.evidence, Evidence::State(_));
+        let mut start = Vec::from_iter(self.requests.iter().enumerate().map(|(at, it)| self.request_line(at, it)));
+        start.extend(page_lines);
+        start.push(self.response_line());
+        if let Evidence::Calls(evidence) = self.evidence {
+            start.extend(call_lines(evidence, &self.named(&evidence.trial, &evidence.serial)));
         }
-        lines.extend(self.earlier_lines());
-        let counterexample = Counterexample {
-            bug: self.bug(),
-            trial: self.evidence.trial.clone(),
-            explanation: Explanation { lines, facts: vec![("names_requests", 1_i64.into())] },
-            script: None,
-            evidence: Evidence::State(self.evidence),
-        };
-        if let Some(finding) = findings::record_named(session, self.names, counterexample) {
-            finding.is_only_in_rows = !is_visible;
+        start.extend(cause.lines.iter().cloned());
+        let tables = self.tables(&cause);
+        let mut brief = [start.clone(), tables.first().cloned().unwrap_or_default()].concat();
+        for table in tables.iter().skip(1) {
+            if brief.len() + table.len() <= MAX_BRIEF_LINES {
+                brief.extend(table.iter().cloned());
+            }
         }
+        let mut end = Vec::from_iter(is_only_in_rows.then(|| "No recorded page was seen to show it.".to_string()));
+        end.extend(cause.remedy);
+        brief.extend(end.iter().cloned());
+        let lines = [start, tables.concat(), end, self.earlier_lines()].concat();
+        let explanation = Explanation { lines, facts: vec![("names_requests", 1_i64.into())] };
+        let mut counterexample =
+            Counterexample::new(self.bug(), self.names.to_vec(), self.trial(), explanation, self.stored_evidence());
+        counterexample.finding.is_only_in_rows = is_only_in_rows;
+        counterexample.finding.brief = brief;
+        counterexample
     }
 
-    fn has_rows(&self) -> bool {
-        self.evidence.trial.state.observation().is_of_rows
+    /// The sentence that names it.
+    pub fn location(names: &[String], evidence: &Evidence) -> String {
+        RecordedViolation { names, requests: &[], earlier: Vec::new(), evidence, wait: Duration::ZERO }.bug().location
+    }
+
+    fn trial(&self) -> &Execution {
+        self.evidence.executions().expect("a recording has no lists").0
+    }
+
+    /// Only acknowledgements need the bodies, which may have tokens.
+    fn stored_evidence(&self) -> Evidence {
+        let mut evidence = self.evidence.clone();
+        let (trial, serial) = match &mut evidence {
+            Evidence::State(it) => (&mut it.trial, &mut it.serial),
+            Evidence::Calls(it) => (&mut it.trial, &mut it.serial),
+            Evidence::Precondition(_) | Evidence::List(_) => return evidence,
+        };
+        for run in serial.runs.iter_mut().chain([trial]) {
+            run.responses.iter_mut().chain(&mut run.retry).for_each(|response| response.json = Value::Null);
+        }
+        evidence
     }
 
     fn has_second_user(&self) -> bool {
@@ -75,38 +96,21 @@ impl RecordedViolation {
     }
 
     fn bug(&self) -> NamedBug {
-        let damage = self.damage();
         let first = endpoint_of(&self.names[0]);
         let requests = match self.names.get(1) {
-            None if self.evidence.trial.retry.is_some() => format!("`{first}` fails halfway, and sending it again"),
+            None if self.trial().retry.is_some() => format!("`{first}` fails halfway, and sending it again"),
             None => format!("`{first}` succeeds in spite of a fault, but"),
             Some(_) if self.has_second_user() => format!("`{first}` by two users at once"),
             Some(second) if *second == self.names[0] => format!("`{first}` twice at once"),
             Some(second) => format!("`{first}` beside `{}`", endpoint_of(second)),
         };
         let kind = if self.names.len() == 2 { AnomalyType::RequestRace } else { AnomalyType::HalfDoneRequest };
-        NamedBug { kind, location: format!("{requests} leaves {damage}") }
-    }
-
-    fn damage(&self) -> String {
-        let wrong = self.evidence.wrong_fields();
-        if !self.has_rows() {
-            return format!("`{}` wrong", endpoint_of(&wrong[0].view));
-        }
-        let tables = distinct(self.wrong_views(&wrong).into_iter().map(table_of));
-        let more = if tables.len() > MAX_TABLES { " and other tables" } else { "" };
-        format!("wrong rows in `{}`{more}", tables[..tables.len().min(MAX_TABLES)].join("`, `"))
-    }
-
-    /// A table to whose new rows others refer says most, as an order does. Then come wrong values.
-    fn wrong_views<'a>(&self, fields: &'a [FieldId]) -> Vec<&'a str> {
-        let references = |view: &str| {
-            let label = format!("\"<{view}>\"");
-            self.evidence.trial.state.views().filter(|(_, all)| all.values().any(|it| it.contains(&label))).count()
+        let location = match self.evidence {
+            Evidence::State(evidence) => format!("{requests} leaves {}", damage(evidence)),
+            Evidence::Calls(it) => format!("{requests} calls `{}` too often", it.repeated_call().unwrap_or_default()),
+            _ => format!("{requests}: both succeed at once, although in turn the second is refused"),
         };
-        let parent = fields.iter().rev().max_by_key(|it| references(&it.view)).filter(|it| references(&it.view) > 0);
-        let with_wrong_value = fields.iter().filter(|it| it.field != STATUS);
-        distinct(parent.into_iter().chain(with_wrong_value).chain(fields).map(|field| field.view.as_str()))
+        NamedBug { kind, location }
     }
 
     fn request_line(&self, index: usize, LiveRequest { request, .. }: &LiveRequest) -> String {
@@ -135,60 +139,97 @@ impl RecordedViolation {
     }
 
     /// The trial and one run of each order, with their names.
-    fn executions<'a>(&self, evidence: &'a StateEvidence) -> Vec<(String, &'a Execution)> {
+    fn named<'a>(&self, trial: &'a Execution, serial: &'a SerialModel) -> Vec<(String, &'a Execution)> {
         let is_race = self.names.len() == 2;
         let name = |run: &Execution| match run.order[..] {
-            [] => "not sent".into(),
             [_] if !is_race => "without the fault".into(),
             [0, 0] => "twice, without the fault".into(),
-            [only] => format!("only {}", letter(only)),
-            [first, second, ..] => format!("{} then {}", letter(first), letter(second)),
+            _ => order_of_pair(run),
         };
-        let trial = (if is_race { "at once" } else { "with the fault" }.to_string(), &evidence.trial);
-        let serial = one_of_each_order(&evidence.serial).filter(|run| !run.order.is_empty());
+        let trial = (if is_race { "at once" } else { "with the fault" }.to_string(), trial);
+        let serial = serial.one_of_each_order().filter(|run| !run.order.is_empty());
         [trial].into_iter().chain(serial.map(|run| (name(run), run))).collect()
     }
 
+    fn response_line(&self) -> String {
+        let executions = self.evidence.executions().into_iter().flat_map(|(trial, serial)| self.named(trial, serial));
+        let responses = Vec::from_iter(executions.map(|(name, run)| format!("{name}: {}", statuses(run))));
+        format!("Responses {}", responses.join("; "))
+    }
+
     fn page_lines(&self) -> Vec<String> {
-        let evidence = if self.has_rows() { &self.pages } else { &self.evidence };
+        let Evidence::State(state) = self.evidence else { return Vec::new() };
+        let mut evidence = state.clone();
+        if state.trial.state.is_of_rows() {
+            evidence = StateEvidence::of_pages(&state.trial, &state.serial);
+            evidence.serial.masks.extend(repeats::unsteady_fields(&evidence));
+        }
         let wrong = evidence.wrong_fields();
         if wrong.is_empty() {
             return Vec::new();
         }
-        let decisive = decisive_fields(evidence);
+        let decisive = decisive_fields(&evidence);
         let mut lines = Vec::new();
-        for view in distinct(decisive.iter().map(|field| field.view.as_str())) {
-            let mut fields = distinct(decisive.iter().chain(&wrong).filter(|field| field.view == view));
+        for view in distinct(decisive.iter().map(|field| &field.view)) {
+            let mut fields = distinct(decisive.iter().chain(&wrong).filter(|field| field.view == *view));
             fields.truncate(MAX_PAGE_FIELDS);
             lines.push(format!("The page of step {view} then shows:"));
-            let executions = self.executions(evidence).into_iter();
+            let executions = self.named(&evidence.trial, &evidence.serial).into_iter();
             lines.extend(executions.map(|(name, run)| format!("  {name}: {}", page_text(run, &fields))));
         }
         lines
     }
 
-    fn row_lines(&self) -> Vec<String> {
-        let executions = self.executions(&self.evidence);
-        let responses = Vec::from_iter(executions.iter().map(|(name, run)| format!("{name}: {}", statuses(run))));
-        let mut lines = vec![format!("Responses {}", responses.join("; "))];
-        if !self.has_rows() {
-            return lines;
+    /// The lines of each wrong view.
+    fn tables(&self, cause: &Cause) -> Vec<Vec<String>> {
+        let Evidence::State(evidence) = self.evidence else { return Vec::new() };
+        if !evidence.trial.state.is_of_rows() {
+            return Vec::new();
         }
-        let fields = [decisive_fields(&self.evidence), self.evidence.wrong_fields()].concat();
-        let views = self.wrong_views(&fields);
-        for view in views.iter().take(MAX_TABLES) {
-            let (kind, table) = view.split_once(' ').unwrap_or_default();
-            lines.push(format!("The {kind} rows of `{table}`, {} later:", show_duration(self.wait)));
-            let wrong_columns = BTreeSet::from_iter(fields.iter().filter(|it| it.view == *view).map(|it| &*it.field));
-            for (name, run) in &executions {
-                lines.extend(rows_text(name, rows(run, view), &wrong_columns));
-            }
-        }
-        if views.len() > MAX_TABLES {
-            lines.push(format!("Also wrong: {}", views[MAX_TABLES..].join(", ")));
-        }
-        lines
+        let fields = [decisive_fields(evidence), evidence.wrong_fields()].concat();
+        let mut views = wrong_views(evidence, &fields);
+        views.sort_by_key(|view| view.subject.rsplit('.').next() != cause.table.as_deref());
+        let executions = &self.named(&evidence.trial, &evidence.serial);
+        let sent = self.requests.iter().flat_map(|it| it.request.body_fields()).map(|(_, value)| value);
+        let sent = &BTreeSet::from_iter(sent);
+        let table = |&view: &&View| {
+            let wrong_columns = fields.iter().filter(|it| it.view == *view).map(|it| &it.field);
+            let telling_columns = wrong_columns.chain(&cause.columns).map(String::as_str).collect();
+            let rows = RowTable { view, executions, masks: &evidence.serial.masks, telling_columns, sent };
+            let what = match view.kind {
+                ViewKind::Keys => format!("The keys `{}` in Redis", view.subject),
+                kind => format!("The {}rows of `{}`", kind.prefix(), view.subject),
+            };
+            [vec![format!("{what}, {} later:", show_duration(self.wait))], rows.lines()].concat()
+        };
+        let mut tables = Vec::from_iter(views.iter().take(MAX_TABLES).map(table));
+        let further = Vec::from_iter(views.iter().skip(MAX_TABLES).map(ToString::to_string));
+        tables.extend((!further.is_empty()).then(|| vec![format!("Also wrong: {}", further.join(", "))]));
+        tables
     }
+}
+
+fn damage(evidence: &StateEvidence) -> String {
+    let wrong = evidence.wrong_fields();
+    if !evidence.trial.state.is_of_rows() {
+        return format!("`{}` wrong", endpoint_of(&wrong[0].view.subject));
+    }
+    let views = wrong_views(evidence, &wrong);
+    let what = if views.iter().all(|view| view.kind == ViewKind::Keys) { "keys" } else { "rows" };
+    let tables = distinct(views.into_iter().map(|view| view.subject.as_str()));
+    let more = if tables.len() > MAX_TABLES { " and other tables" } else { "" };
+    format!("wrong {what} in `{}`{more}", tables[..tables.len().min(MAX_TABLES)].join("`, `"))
+}
+
+/// A table to whose new rows others refer says most, as an order does. Then come wrong values.
+fn wrong_views<'a>(evidence: &StateEvidence, fields: &'a [FieldId]) -> Vec<&'a View> {
+    let references = |view: &View| {
+        let label = format!("\"<{view}>\"");
+        evidence.trial.state.views().filter(|(_, all)| all.values().any(|it| it.contains(&label))).count()
+    };
+    let parent = fields.iter().rev().max_by_key(|it| references(&it.view)).filter(|it| references(&it.view) > 0);
+    let with_wrong_value = fields.iter().filter(|it| it.field != STATUS);
+    distinct(parent.into_iter().chain(with_wrong_value).chain(fields).map(|field| &field.view))
 }
 
 fn page_text(run: &Execution, fields: &[&FieldId]) -> String {
@@ -204,38 +245,6 @@ fn page_text(run: &Execution, fields: &[&FieldId]) -> String {
     };
     let texts = Vec::from_iter(fields.iter().filter_map(show));
     if texts.is_empty() { "no such text".into() } else { excerpt(&texts.join(", ")) }
-}
-
-fn rows<'a>(run: &'a Execution, view: &str) -> &'a [Value] {
-    run.state.observation().readings.iter().find(|reading| reading.view == view).map_or(&[], |reading| &reading.found)
-}
-
-fn rows_text(name: &str, rows: &[Value], wrong_columns: &BTreeSet<&str>) -> Vec<String> {
-    match rows {
-        [] => vec![format!("  {name}: none")],
-        [row] => vec![format!("  {name}: {}", row_text(row, wrong_columns))],
-        _ => {
-            let shown = rows.iter().take(MAX_ROWS).map(|row| format!("    {}", row_text(row, wrong_columns)));
-            [format!("  {name}: {} rows", rows.len())].into_iter().chain(shown).collect()
-        }
-    }
-}
-
-/// The wrong columns first, then the references, and last what says little.
-fn row_text(row: &Value, wrong_columns: &BTreeSet<&str>) -> String {
-    let mut cells = Vec::from_iter(row.as_object().into_iter().flatten().filter(|(column, _)| *column != KEY));
-    cells.sort_by_key(|(column, value)| {
-        let says_little = matches!(value.as_str(), Some("<time>" | "<secret>")) || value.is_boolean() || **value == 0;
-        (!wrong_columns.iter().any(|it| it.contains(*column)), says_little, !openapi::is_id(column))
-    });
-    let show = |(column, value): &(&String, &Value)| format!("{column} = {}", short(&plain_text(value)));
-    let key = row[KEY].as_str().map(|key| format!("({}) ", short(key))).unwrap_or_default();
-    let more = if cells.len() > MAX_COLUMNS { ", …" } else { "" };
-    format!("{key}{}{more}", Vec::from_iter(cells.iter().take(MAX_COLUMNS).map(show)).join(", "))
-}
-
-fn short(value: &str) -> String {
-    draw::shorten(&excerpt(value), MAX_VALUE_CHARACTERS)
 }
 
 fn distinct<T: PartialEq>(items: impl Iterator<Item = T>) -> Vec<T> {

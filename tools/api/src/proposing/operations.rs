@@ -13,7 +13,7 @@ use super::topics::PathVerb;
 use super::{creations, safety, updates};
 use crate::file::template::{LOGIN_ID, RequestTemplate, field_at};
 use crate::file::{ApiFile, ApiOperation, OperationKind};
-use crate::judging::rows::is_bookkeeping;
+use crate::judging::bookkeeping::is_named_like_bookkeeping;
 
 const MAX_ACTION_FIELDS: usize = 4;
 const MAX_ACTION_VARIANTS: usize = 8;
@@ -237,7 +237,7 @@ pub(crate) fn further_reads(
     operation: &ApiOperation,
 ) -> Vec<RequestTemplate> {
     // A log has an entry for each request, whatever that has done.
-    let is_log = |noun: &str| is_bookkeeping(noun) || has_word(noun, &["event", "timeline", "feed"]);
+    let is_log = |noun: &str| is_named_like_bookkeeping(noun) || has_word(noun, &["event", "timeline", "feed"]);
     let reads = map.endpoints.iter().filter(|it| it.method == "GET" && map.is_read(it) && !is_log(&map.topic(it).noun));
     let mut reads = Vec::from_iter(reads.filter(|read| map.policy.objection(read).is_none()));
     let common_words =

@@ -102,9 +102,10 @@ pub(crate) fn ranked(file: &RecordingFile) -> Vec<RequestPair> {
         let rank = if other.is_second_user { 0 } else { rank + *count * RANKS_PER_REPEAT };
         let rank = rank + if operations.iter().any(|name| is_page(name)) { RANKS_OF_PAGE } else { 0 };
         *count += 1;
-        pairs.push((rank, RequestPair { operations, group, is_urgent: false }));
+        // Double clicks and second users need no outage and no luck, and show most bugs.
+        pairs.push((rank, RequestPair { operations, group, is_urgent: other.index == index }));
     }
-    pairs.sort_by_key(|(rank, _)| *rank);
+    pairs.sort_by_key(|(rank, pair)| (!pair.is_urgent, *rank));
     pairs.into_iter().map(|(_, pair)| pair).collect()
 }
 

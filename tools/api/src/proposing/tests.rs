@@ -417,8 +417,8 @@ fn proposing_and_judging_cannot_send() {
         .map(|folder| std::fs::read_dir(source.join(folder)).unwrap());
     for file in files.into_iter().flatten().map(|entry| entry.unwrap().path()).filter(|path| path.is_file()) {
         let text = std::fs::read_to_string(&file).unwrap();
-        for module in ["sending", "session", "observing", "confirming"] {
-            assert!(!text.contains(&format!("crate::{module}")), "{} uses `{module}`", file.display());
+        for module in ["channel", "sending", "session", "observing", "replaying", "confirming"] {
+            assert!(!text.contains(&["crate", module].join("::")), "{} uses `{module}`", file.display());
         }
     }
 }

@@ -2,12 +2,12 @@
 
 use super::browsers::LiveRequest;
 use super::correlation::is_token;
-use super::request::{is_variable, path_shape, without_origin};
 use super::second_user::has_only_credentials;
 use super::source::Recording;
 use crate::judging::answers::ApiResponse;
 use crate::judging::pages;
-use crate::output::explanation::excerpt;
+use crate::text::excerpt;
+use crate::text::{is_variable, path_shape, without_origin};
 
 const OLD_DATA: &str = "data that the recording began with, and that a fresh start lacks. Record with `assize run \
     --record`, and create such data with `fixture.setup`";
@@ -33,7 +33,7 @@ impl ReplayMismatch<'_> {
         ]
     }
 
-    fn cause(&self, recording: &Recording) -> String {
+    pub fn cause(&self, recording: &Recording) -> String {
         let step = &recording.steps[self.index];
         let earlier = &recording.steps[..self.index];
         let live = self.responses[1];

@@ -7,12 +7,12 @@ use std::ops::Range;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use openapi::paths::singular;
 use openapi::{is_id, words};
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
 use crate::file::template::{FORM, plain_text, url_escaped};
+use crate::text::{bare_path, is_variable, noun, path_shape, without_origin};
 
 /// These enclose objects of any kind.
 const ENVELOPES: [&str; 9] = ["data", "node", "nodes", "edges", "items", "results", "result", "input", "variables"];
@@ -80,37 +80,6 @@ impl ValueContext {
         !self.name.contains('/')
             && words(&self.name).iter().any(|word| is_password(word.trim_end_matches(char::is_numeric)))
     }
-}
-
-/// `order` for `orders`, `order_id` and `shop_order`.
-pub(crate) fn noun(name: &str) -> String {
-    let mut words = words(name);
-    if is_id(name) {
-        words.pop();
-    }
-    words.last().map(|word| singular(word)).unwrap_or_default()
-}
-
-pub(crate) fn bare_path(target: &str) -> &str {
-    target.split(['?', '#']).next().unwrap_or_default()
-}
-
-/// The path and query of a URL.
-pub(crate) fn without_origin(url: &str) -> &str {
-    let rest = url.strip_prefix("http://").or(url.strip_prefix("https://"));
-    rest.map_or(url, |rest| &rest[rest.find(['/', '?']).unwrap_or(rest.len())..])
-}
-
-/// Whether a segment of a path looks like an id or a token.
-pub(crate) fn is_variable(segment: &str) -> bool {
-    let is_version = segment.len() == 2 && segment.starts_with('v');
-    let capitals = segment.matches(char::is_uppercase).count();
-    (segment.contains(|it: char| it.is_ascii_digit()) && !is_version) || (capitals > 1 && capitals * 4 > segment.len())
-}
-
-/// `/orders/?/pay`.
-pub(crate) fn path_shape(target: &str) -> String {
-    Vec::from_iter(bare_path(target).split('/').map(|it| if is_variable(it) { "?" } else { it })).join("/")
 }
 
 impl RecordedRequest {

@@ -40,12 +40,6 @@ pub(crate) fn renamed_values(recording: &Recording, file: &RecordingFile) -> BTr
     all
 }
 
-/// `annb@example.com` for `ann@example.com`.
-pub(crate) fn renamed(value: &str) -> String {
-    let (name, domain) = value.split_at(value.find('@').unwrap_or(value.len()));
-    format!("{name}b{domain}")
-}
-
 /// The steps that the second user repeats. `logins` are the steps that got a cookie for a password.
 pub(crate) fn repeated_steps(recording: &Recording, file: &RecordingFile, logins: &BTreeSet<usize>) -> Vec<usize> {
     let steps = &recording.steps;

@@ -10,8 +10,9 @@ use runner::TextFile;
 
 use self::users::UserTracker;
 use super::correlation::alignment::password_fields;
-use super::request::{RecordedRequest, base64_decoded, path_shape, xml_text_after};
+use super::request::{RecordedRequest, base64_decoded, xml_text_after};
 use crate::judging::answers::ApiResponse;
+use crate::text::path_shape;
 
 mod users;
 
@@ -87,7 +88,7 @@ impl Recording {
     }
 
     /// The files are merged by time. Each has users of its own.
-    pub(super) fn from_exchanges(files: Vec<Vec<RecordedExchange>>) -> Recording {
+    pub(crate) fn from_exchanges(files: Vec<Vec<RecordedExchange>>) -> Recording {
         let mut timed = Vec::new();
         let mut foreign = Vec::new();
         let mut users = UserTracker::default();

@@ -1,159 +1,111 @@
-//! The first replay of a recording. It undoes nothing, and watches what each step does.
+//! Makes the API file of a recording from its first replay: the writes, their partners and their lags.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use stores::{Mark, RowChange};
+use import::RecordedExchange;
 
-use super::experiment::LINGER;
-use super::replay::{Replay, StepOutcome};
-use crate::file::recording::{StepId, StepRole};
+use super::compared::{Behaviour, StepKind};
+use super::replay::Replay;
+use super::watching::{self, WatchedReplay, WatchedStep, names_table};
+use crate::abort::Sent;
+use crate::file::recording::StepRole;
 use crate::judging::answers::ApiResponse;
-use crate::judging::model::SetId;
-use crate::judging::{pages, rows};
-use crate::output::replay_summary::ReplaySummary;
+use crate::judging::bookkeeping::is_named_like_bookkeeping;
+use crate::judging::outgoing::OutgoingCall;
+use crate::judging::{keys, pages};
 use crate::proposing::recorded_pairs::{self, WriteFootprint};
+use crate::record::ledger::TestLedger;
+use crate::record::replay_summary::ReplaySummary;
 use crate::recording::mismatch::ReplayMismatch;
-use crate::recording::request::is_variable;
 use crate::recording::second_user;
-use crate::recording::source::RecordedStep;
-use crate::sending::calls;
-use crate::sending::channel::Sent;
-use crate::session::ApiSession;
+use crate::text::{is_variable, path_shape};
 
-/// What one step has done.
-struct WatchedStep {
-    outcome: StepOutcome,
-    changes: Vec<RowChange>,
-    outside_hosts: Vec<String>,
-}
-
-/// Fills in the steps of the replay's file. Unless `keeps_ignored`, it also chooses what is ignored.
-pub(super) async fn learn(session: &mut ApiSession, replay: &mut Replay, keeps_ignored: bool) -> Sent<ReplaySummary> {
-    let mark = replay.mark().await?;
-    session.channel.sleep(session.settings.settle).await?;
-    let idle_changes = replay.changes(mark.as_ref()).await?;
-    let idle_hosts = replay.sandbox.take_outside_hosts().await?;
-    replay.file.steps.clear();
-    let mut watched = Vec::new();
-    for index in 0..replay.recording.steps.len() {
-        let mut step = watch(session, replay, index).await?;
-        step.outside_hosts.retain(|host| !idle_hosts.contains(host) || !step.outcome.is_as_recorded);
-        watched.push(step);
-    }
-    replay.forget_position();
-    if !keeps_ignored {
-        replay.file.ignore = ignored(replay, &idle_changes, &watched);
-        let counters = counters_of_pages(replay, &watched);
-        replay.file.ignore.extend(counters);
-    }
+/// Fills in the steps of the replay's file. Unless `keeps_ignored`, it also chooses what is compared. The
+/// ledger gets the writes that cannot be tested.
+pub(crate) async fn learn(replay: &mut Replay, keeps_ignored: bool, ledger: &mut TestLedger) -> Sent<ReplaySummary> {
+    let watched = watching::watch(replay).await?;
+    choose_compared(replay, &watched, keeps_ignored);
+    let watched = &watched.steps;
     // A database that no write changes is not the state, unless the writes were refused.
     let is_refused =
-        |index: usize| !replay.recording.steps[index].is_read && mismatch(replay, &watched, index).is_some();
+        |index: usize| !replay.recording.steps[index].is_read && mismatch(replay, watched, index).is_some();
     let uses_rows =
         watched.iter().enumerate().any(|(index, it)| changes_compared_rows(replay, it) || is_refused(index));
     replay.file.undo &= replay.stores.has_rows() && uses_rows;
-    assign_roles(replay, &watched);
-    assign_partners(replay, &watched);
-    for (index, step) in &mut replay.file.steps {
-        step.name.clone_from(&replay.recording.steps[*index].name);
+    if !replay.file.undo {
+        replay.file.keys.clear();
     }
-    Ok(summary(replay, &watched))
+    for (index, step) in watched.iter().enumerate() {
+        let (lag, tables) = (lag(replay, step), tables_read(replay, step));
+        let name = replay.recording.steps[index].name.clone();
+        let is_read = replay.recording.steps[index].is_read;
+        let learnt = replay.file.step_mut(index);
+        (learnt.name, learnt.lag) = (name, lag);
+        learnt.tables = if is_read { tables } else { Vec::new() };
+    }
+    assign_roles(replay, watched);
+    assign_partners(replay, watched);
+    leave_out(replay, watched, ledger);
+    Ok(summary(replay, watched))
 }
 
-async fn watch(session: &mut ApiSession, replay: &mut Replay, index: usize) -> Sent<WatchedStep> {
-    let mark = replay.mark().await?;
-    replay.pause_before(index).await?;
-    // An old token is renewed only if its login is known.
-    replay.file.step_mut(index).needs = Vec::from_iter(replay.fill(StepId::first(index)).sources);
-    let outcome = replay.send(StepId::first(index)).await?;
-    session.channel.sleep(LINGER).await?;
-    let mut changes = replay.changes(mark.as_ref()).await?;
-    let is_read = replay.recording.steps[index].is_read;
-    if is_read {
-        replay.file.step_mut(index).tables = tables_read(session, replay, &outcome.response).await?;
+fn choose_compared(replay: &mut Replay, watched: &WatchedReplay, keeps_ignored: bool) {
+    if !keeps_ignored {
+        // For now, so that a login which is logged does not look like a sign-up.
+        let named = replay.stores.tables().keys().filter(|table| is_named_like_bookkeeping(table));
+        replay.file.ignore = named.cloned().collect();
     }
-    if !is_read || changes.iter().any(|change| !rows::is_bookkeeping(&change.table)) {
-        replay.file.step_mut(index).lag = wait_for_workers(session, replay, mark.as_ref(), &mut changes).await?;
-    }
-    if !is_read || !changes.is_empty() || outcome.has_new_cookies {
-        replay.file.step_mut(index).role = StepRole::Setup;
-    }
-    replay.file.step_mut(index).needs = Vec::from_iter(outcome.sent.sources.iter().copied());
-    outcome.sent.sources.iter().for_each(|source| replay.file.step_mut(*source).role = StepRole::Setup);
-    Ok(WatchedStep { outcome, changes, outside_hosts: replay.sandbox.take_outside_hosts().await? })
-}
-
-/// Updates `changes`, and returns how long a trial must wait for them.
-async fn wait_for_workers(
-    session: &ApiSession,
-    replay: &mut Replay,
-    mark: Option<&Mark>,
-    changes: &mut Vec<RowChange>,
-) -> Sent<Duration> {
-    let settle = session.settings.settle;
-    let mut lag = Duration::ZERO;
-    // A worker that polls may come later next time.
-    for (wait, with_margin) in [(settle / 10, settle * 3 / 10), (settle * 9 / 10, settle)] {
-        session.channel.sleep(wait).await?;
-        let later = replay.changes(mark).await?;
-        let reader = replay.row_reader();
-        let [before, after] = [&*changes, &later].map(|changes| {
-            let mut readings = reader.observation(changes).readings;
-            readings.retain(|reading| !rows::is_bookkeeping(rows::table_of(&reading.view)));
-            readings
-        });
-        if before != after {
-            lag = with_margin;
-        }
-        *changes = later;
-    }
-    Ok(lag)
-}
-
-async fn tables_read(session: &mut ApiSession, replay: &Replay, response: &ApiResponse) -> Sent<Vec<String>> {
-    let calls = calls::of_request(session, SetId::default(), response, Duration::ZERO).await?.unwrap_or_default();
-    let names = calls.iter().filter_map(|call| call.name.as_ref());
-    let words = BTreeSet::from_iter(names.flat_map(|name| name.split([' ', ',', '(', ')', '.'])));
-    let is_read = |table: &&String| words.contains(table.rsplit('.').next().unwrap_or_default());
-    Ok(replay.stores.tables().keys().filter(is_read).cloned().collect())
-}
-
-/// The bookkeeping tables, and what changes without any request.
-fn ignored(replay: &Replay, idle_changes: &[RowChange], watched: &[WatchedStep]) -> Vec<String> {
-    let mut all = BTreeSet::from_iter(replay.stores.tables().keys().filter(|it| rows::is_bookkeeping(it)).cloned());
-    let writes = Vec::from_iter(watched.iter().zip(&replay.recording.steps).filter(|(_, step)| !step.is_read));
-    for change in idle_changes.iter().filter(|change| !rows::is_bookkeeping(&change.table)) {
-        let table = &change.table;
-        // What a start finishes late is no heartbeat.
-        let with_change = writes.iter().filter(|(step, _)| step.changes.iter().any(|it| it.table == *table));
-        if with_change.count() * 2 <= writes.len() {
-            continue;
-        }
-        if let (Some(before), Some(after)) = (&change.before, &change.after) {
-            let columns = after.iter().filter(|(column, value)| before.get(*column) != Some(value));
-            all.extend(columns.map(|(column, _)| format!("{table}.{column}")));
+    let kind = |(index, step): (usize, &WatchedStep)| {
+        let recorded = &replay.recording.steps[index];
+        if recorded.is_logout() || may_log_in(replay, step, index) {
+            StepKind::Login
+        } else if recorded.is_read {
+            StepKind::Page
         } else {
-            all.insert(table.clone());
+            StepKind::Write
         }
+    };
+    let behaviour = Behaviour { watched, kinds: watched.steps.iter().enumerate().map(kind).collect() };
+    if !keeps_ignored {
+        replay.file.ignore = behaviour.ignored(replay);
+        let counters = behaviour.counters_of_pages(replay);
+        replay.file.ignore.extend(counters);
     }
-    Vec::from_iter(all)
+    replay.file.keys = behaviour.keys();
+    replay.file.keys.retain(|pattern| !replay.file.ignore.contains(pattern));
 }
 
-/// The columns that many pages update, such as the views of a post or a user's time online.
-fn counters_of_pages(replay: &Replay, watched: &[WatchedStep]) -> Vec<String> {
-    const MIN_PAGES: usize = 4;
-    let reader = replay.row_reader();
-    let mut pages_by_column: BTreeMap<String, usize> = BTreeMap::new();
-    let is_page = |step: &RecordedStep| step.is_read && step.response.is_success();
-    for (step, _) in watched.iter().zip(&replay.recording.steps).filter(|(_, step)| is_page(step)) {
-        reader.updated_columns(&step.changes).into_iter().for_each(|it| *pages_by_column.entry(it).or_default() += 1);
+/// How long a trial must wait for the workers. One that polls may come later next time.
+fn lag(replay: &Replay, step: &WatchedStep) -> Duration {
+    let [at_once, soon] = &step.early_changes;
+    let [at_once, soon, last] = [at_once, soon, &step.activity.changes].map(|it| replay.row_reader().observation(it));
+    if soon != last {
+        replay.settle
+    } else if at_once != soon {
+        replay.settle * 3 / 10
+    } else {
+        Duration::ZERO
     }
-    pages_by_column.into_iter().filter(|(_, pages)| *pages >= MIN_PAGES).map(|(column, _)| column).collect()
+}
+
+fn tables_read(replay: &Replay, step: &WatchedStep) -> Vec<String> {
+    let is_read = |table: &&String| step.activity.calls.iter().any(|call| names_table(call, table));
+    replay.stores.tables().keys().filter(is_read).cloned().collect()
 }
 
 fn changes_compared_rows(replay: &Replay, step: &WatchedStep) -> bool {
-    !replay.row_reader().observation(&step.changes).readings.is_empty()
+    !replay.row_reader().observation(&step.activity.changes).readings.is_empty()
+}
+
+/// Whether it changes a compared key, or creates something at another service.
+fn writes_beside_rows(replay: &Replay, WatchedStep { activity, .. }: &WatchedStep) -> bool {
+    let creates = activity.calls.iter().filter_map(OutgoingCall::from_record).any(|call| call.id.is_some());
+    creates || !keys::readings(&replay.file.keys, &activity.key_changes, None).is_empty()
+}
+
+fn may_log_in(replay: &Replay, step: &WatchedStep, index: usize) -> bool {
+    second_user::has_only_credentials(&replay.recording.steps[index]) && sign_up_fields(replay, step, index).is_empty()
 }
 
 /// The recorded and the live response that show that a step does not replay.
@@ -182,9 +134,13 @@ fn assign_roles(replay: &mut Replay, watched: &[WatchedStep]) {
     for (index, (step, recorded)) in watched.iter().zip(&recording.steps).enumerate() {
         let renames = sign_up_fields(replay, step, index);
         let is_source = || replay.file.steps.values().any(|other| other.needs.contains(&index));
-        let may_log_in = second_user::has_only_credentials(recorded) && renames.is_empty();
+        let may_log_in = may_log_in(replay, step, index);
         let is_login = may_log_in && (step.outcome.has_new_cookies || is_source());
-        let writes = if replay.file.undo { changes_compared_rows(replay, step) } else { !recorded.is_read };
+        let writes = if replay.file.undo {
+            changes_compared_rows(replay, step) || (!recorded.is_read && writes_beside_rows(replay, step))
+        } else {
+            !recorded.is_read
+        };
         if !recorded.is_read && mismatch(replay, watched, index).is_some() {
             replay.file.step_mut(index).role = StepRole::Failing;
         } else if writes
@@ -220,7 +176,8 @@ fn sign_up_fields(replay: &Replay, step: &WatchedStep, index: usize) -> Vec<Stri
     }
     let mut fields = second_user::account_fields(recorded);
     if replay.file.undo {
-        let inserts = step.changes.iter().filter(|it| it.before.is_none() && replay.row_reader().is_compared(it));
+        let inserts =
+            step.activity.changes.iter().filter(|it| it.before.is_none() && replay.row_reader().is_compared(it));
         let cells = Vec::from_iter(inserts.flat_map(|it| it.after.iter().flatten()).filter_map(|(_, it)| it.as_str()));
         fields.retain(|(_, value)| cells.iter().any(|cell| cell.eq_ignore_ascii_case(value)));
     } else if !recorded.is_named_like(&["regist", "signup", "join"]) {
@@ -231,22 +188,61 @@ fn sign_up_fields(replay: &Replay, step: &WatchedStep, index: usize) -> Vec<Stri
 
 fn assign_partners(replay: &mut Replay, watched: &[WatchedStep]) {
     let footprint = |index: usize| {
-        let mut footprint = WriteFootprint::new(&watched[index].changes, &replay.row_reader());
+        let mut footprint = WriteFootprint::new(&watched[index].activity.changes, &replay.row_reader());
         footprint.is_of_page = recorded_pairs::is_page(&replay.recording.steps[index].name);
         (index, footprint)
     };
     let writes = Vec::from_iter(replay.file.writes().map(footprint));
     for ((index, _), partners) in writes.iter().zip(recorded_pairs::partners(&writes)) {
         replay.file.step_mut(*index).partners = partners;
-        let tables = BTreeSet::from_iter(watched[*index].changes.iter().map(|change| change.table.clone()));
+        let tables = BTreeSet::from_iter(watched[*index].activity.changes.iter().map(|change| change.table.clone()));
         if !replay.recording.steps[*index].is_read {
             replay.file.step_mut(*index).tables = Vec::from_iter(tables);
         }
     }
-    let written = BTreeSet::from_iter(watched.iter().flat_map(|step| &step.changes).map(|change| &change.table));
+    let written =
+        BTreeSet::from_iter(watched.iter().flat_map(|step| &step.activity.changes).map(|change| &change.table));
     for step in replay.file.steps.values_mut() {
         step.tables.retain(|table| written.contains(table) && !replay.file.ignore.contains(table));
     }
+}
+
+/// The writes that do not replay, and those to another service of the project.
+fn leave_out(replay: &Replay, watched: &[WatchedStep], ledger: &mut TestLedger) {
+    let recording = &replay.recording;
+    for (index, step) in recording.steps.iter().enumerate() {
+        if replay.file.step(index).role == StepRole::Failing
+            && step.response.status < 400
+            && let Some(mismatch) = explained_mismatch(replay, watched, index)
+        {
+            ledger.leave_out(&step.name, &format!("it does not replay; likely cause: {}", mismatch.cause(recording)));
+        }
+    }
+    let own_host = recording.steps[0].request.header("host").unwrap_or_default();
+    for exchange in recording.foreign.iter().filter(|exchange| is_write_to_project(exchange, own_host)) {
+        let name = format!("{} {} at another port", exchange.method, path_shape(&exchange.target));
+        let reason = "only the requests to one origin are replayed. Record through a proxy in front of both services";
+        ledger.leave_out(&name, reason);
+    }
+}
+
+/// A host on the internet is somebody else's.
+fn is_write_to_project(exchange: &RecordedExchange, own_host: &str) -> bool {
+    let host_of = |origin: &str| url::Url::parse(origin).ok()?.host().map(|host| host.to_owned());
+    let is_local = match host_of(&exchange.origin) {
+        host if host == host_of(&format!("http://{own_host}")) => true,
+        Some(url::Host::Domain(name)) => name == "localhost" || name.ends_with(".localhost"),
+        Some(url::Host::Ipv4(address)) => address.is_loopback() || address.is_private(),
+        Some(url::Host::Ipv6(address)) => address.is_loopback(),
+        None => false,
+    };
+    is_local && exchange.status < 400 && !matches!(exchange.method.as_str(), "GET" | "HEAD" | "OPTIONS")
+}
+
+fn explained_mismatch<'a>(replay: &'a Replay, watched: &'a [WatchedStep], index: usize) -> Option<ReplayMismatch<'a>> {
+    let WatchedStep { outcome, activity, .. } = &watched[index];
+    let responses = mismatch(replay, watched, index)?;
+    Some(ReplayMismatch { index, sent: &outcome.sent, responses, outside_hosts: &activity.outside_hosts })
 }
 
 fn summary(replay: &Replay, watched: &[WatchedStep]) -> ReplaySummary {
@@ -257,14 +253,14 @@ fn summary(replay: &Replay, watched: &[WatchedStep]) -> ReplaySummary {
     };
     let writes = Vec::from_iter((0..watched.len()).filter(is_write));
     let failing = Vec::from_iter(writes.iter().copied().filter(|index| file.step(*index).role == StepRole::Failing));
-    let explain = |&index: &usize| {
-        let WatchedStep { outcome, outside_hosts, .. } = &watched[index];
-        let responses = mismatch(replay, watched, index)?;
-        Some(ReplayMismatch { index, sent: &outcome.sent, responses, outside_hosts }.lines(recording))
+    let explain = |&index: &usize| Some(explained_mismatch(replay, watched, index)?.lines(recording));
+    let is_without_effect = |index: &&usize| {
+        let step = &recording.steps[**index];
+        file.step(**index).role == StepRole::Setup && !step.has_password && !step.is_logout()
     };
     let mut outside_hosts = BTreeMap::new();
     for (step, recorded) in watched.iter().zip(&recording.steps) {
-        for host in &step.outside_hosts {
+        for host in &step.activity.outside_hosts {
             outside_hosts.entry(host.clone()).or_insert_with(|| recorded.name.clone());
         }
     }
@@ -272,10 +268,12 @@ fn summary(replay: &Replay, watched: &[WatchedStep]) -> ReplaySummary {
         writes: writes.len(),
         tested_writes: file.writes().count(),
         failing: failing.iter().map(|index| recording.steps[*index].name.clone()).collect(),
+        without_effect: writes.iter().filter(is_without_effect).map(|it| recording.steps[*it].name.clone()).collect(),
         first_failure: failing.first().and_then(explain).unwrap_or_default(),
         stores: if file.undo { replay.stores.descriptions() } else { Vec::new() },
         store_problems: replay.stores.problems().to_vec(),
         ignored: file.ignore.clone(),
+        keys: file.keys.clone(),
         has_second_user: file.writes().any(|index| file.step(index).is_repeated),
         outside_hosts,
         foreign_origins: recording.foreign.iter().map(|exchange| exchange.origin.clone()).collect(),

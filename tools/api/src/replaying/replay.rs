@@ -5,8 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::Time;
-use stores::{Mark, RowChange, Stores};
+use stores::{KeyChange, Mark, RowChange, Stores};
 
+use crate::abort::Sent;
+use crate::channel::calls::ServiceCalls;
+use crate::channel::sandbox::Sandbox;
+use crate::channel::{OutgoingRequest, RequestChannel};
 use crate::file::recording::{RecordingFile, StepId, StepRole};
 use crate::file::template::RequestTemplate;
 use crate::judging::answers::ApiResponse;
@@ -15,20 +19,25 @@ use crate::judging::rows::RowReader;
 use crate::recording::browsers::{Browsers, LiveRequest};
 use crate::recording::second_user;
 use crate::recording::source::{RecordedStep, Recording};
-use crate::sending::channel::{OutgoingRequest, RequestChannel, Sent};
-use crate::sending::sandbox::Sandbox;
-use crate::session::ApiSession;
+use crate::settings::ApiSettings;
+use crate::text;
 
 /// Of the user's pause before a step. Some forms refuse what comes too quickly.
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 /// The trials take much virtual time, and access tokens often expire after five minutes.
 const MAX_TOKEN_AGE: Duration = Duration::from_secs(120);
+/// For a rate limit that does not say how long it lasts.
+const USUAL_RATE_WINDOW: Duration = Duration::from_secs(60);
+const MAX_RATE_WINDOW: Duration = Duration::from_secs(300);
 
-pub(super) struct Replay {
+pub(crate) struct Replay {
     pub recording: Arc<Recording>,
     pub file: RecordingFile,
     pub stores: Stores,
     pub sandbox: Sandbox,
+    pub calls: ServiceCalls,
+    pub channel: RequestChannel,
+    pub settle: Duration,
     /// Whether rows were undone since the system has started.
     has_undone: bool,
     pub users: ReplayUsers,
@@ -37,12 +46,10 @@ pub(super) struct Replay {
     start: Option<Mark>,
     /// The server's clock, in seconds of the Unix epoch.
     clock: Option<i64>,
-    channel: RequestChannel,
-    settle: Duration,
 }
 
 #[derive(Clone)]
-pub(super) struct ReplayUsers {
+pub(crate) struct ReplayUsers {
     first: Browsers,
     /// Set while the second user repeats the steps.
     second: Option<Browsers>,
@@ -50,7 +57,7 @@ pub(super) struct ReplayUsers {
     logins: BTreeMap<StepId, Time>,
 }
 
-pub(super) struct StepOutcome {
+pub(crate) struct StepOutcome {
     pub sent: LiveRequest,
     pub response: ApiResponse,
     pub is_as_recorded: bool,
@@ -58,11 +65,17 @@ pub(super) struct StepOutcome {
 }
 
 impl Replay {
-    pub async fn open(session: &ApiSession, recording: Recording, file: RecordingFile) -> Sent<Replay> {
-        let sandbox = Sandbox::new(session.settings.hook.clone(), session.channel.clone());
+    pub async fn open(
+        settings: &ApiSettings,
+        channel: &RequestChannel,
+        recording: Recording,
+        file: RecordingFile,
+    ) -> Sent<Replay> {
+        let sandbox = Sandbox::new(settings.hook.clone(), channel.clone());
         let services = sandbox.running_services().await?;
         let save_data = async { sandbox.save_data().await.map_err(|why| why.to_string()) };
         let stores = Stores::open_with_copy(Box::new(sandbox.clone()), &services, save_data).await?;
+        sandbox.start_first(stores.services().to_vec()).await?;
         let mut replay = Replay {
             users: ReplayUsers { first: Browsers::new(&recording), second: None, logins: BTreeMap::new() },
             recording: Arc::new(recording),
@@ -73,8 +86,9 @@ impl Replay {
             position: Some(0),
             start: None,
             clock: None,
-            channel: session.channel.clone(),
-            settle: session.settings.settle,
+            calls: ServiceCalls::new(settings.hook.clone(), channel.clone()),
+            channel: channel.clone(),
+            settle: settings.settle,
         };
         replay.start = replay.mark().await?;
         Ok(replay)
@@ -88,6 +102,11 @@ impl Replay {
     pub async fn changes(&mut self, since: Option<&Mark>) -> Sent<Vec<RowChange>> {
         let Some(mark) = since else { return Ok(Vec::new()) };
         Ok(self.stores.changes(mark).await?)
+    }
+
+    pub async fn key_changes(&mut self, since: Option<&Mark>) -> Sent<Vec<KeyChange>> {
+        let Some(mark) = since else { return Ok(Vec::new()) };
+        Ok(self.stores.key_changes(mark).await?)
     }
 
     /// What the steps so far have written. Empty if one of them has altered a table.
@@ -104,6 +123,11 @@ impl Replay {
     pub async fn undo(&mut self, mark: &Mark) -> Sent<()> {
         self.undo_rows(mark).await?;
         Ok(self.stores.reset_sequences(mark).await?)
+    }
+
+    /// The steps before this one were sent.
+    pub(super) fn set_position(&mut self, index: usize) {
+        self.position = Some(index);
     }
 
     pub fn forget_position(&mut self) {
@@ -140,7 +164,7 @@ impl Replay {
         let first = Browsers::new(&self.recording);
         let mut second = first.clone();
         for (value, sign_up) in second_user::renamed_values(&self.recording, &self.file) {
-            second.values.set_typed(&value, &second_user::renamed(&value), sign_up);
+            second.values.set_typed(&value, &text::renamed(&value), sign_up);
         }
         self.users = ReplayUsers { first, second: has_second_user.then_some(second), logins: BTreeMap::new() };
         self.position = Some(0);
@@ -198,8 +222,7 @@ impl Replay {
         let renamed = second_user::renamed_values(&self.recording, &self.file);
         self.reload_pages(StepId::first(index)).await?;
         let mut sent = self.fill(StepId::first(index));
-        sent.request =
-            sent.request.with_values(&mut |_, it| renamed.contains_key(it).then(|| second_user::renamed(it)));
+        sent.request = sent.request.with_values(&mut |_, it| renamed.contains_key(it).then(|| text::renamed(it)));
         let response = self.exchange(&sent).await?;
         if let Some(second) = &mut self.users.second {
             second.learn(index, &self.recording.steps[index], &response);
@@ -221,6 +244,12 @@ impl Replay {
             self.send(StepId { index, ..id }).await?;
         }
         self.pause_before(id.index).await
+    }
+
+    /// Whether its user has read a page right before it.
+    pub fn follows_page(&self, index: usize) -> bool {
+        let steps = &self.recording.steps;
+        (0..index).rfind(|other| steps[*other].user == steps[index].user).is_some_and(|it| self.is_plain_read(it))
     }
 
     pub fn is_plain_read(&self, index: usize) -> bool {
@@ -250,7 +279,14 @@ impl Replay {
     /// Sends a step, and keeps what its response hands out.
     pub async fn send(&mut self, id: StepId) -> Sent<StepOutcome> {
         self.renew_token(id).await?;
-        let outcome = self.send_once(id).await?;
+        let mut outcome = self.send_once(id).await?;
+        if let Some(wait) = rate_limit(&outcome.response)
+            && !outcome.is_as_recorded
+            && self.file.step(id.index).role != StepRole::Failing
+        {
+            self.channel.sleep(wait).await?;
+            outcome = self.send_once(id).await?;
+        }
         let is_unauthorized = !outcome.is_as_recorded && matches!(outcome.response.status, 401 | 403);
         if is_unauthorized && self.users.of(id).begin_authorization(&self.recording.steps[id.index]) {
             return self.send_once(id).await;
@@ -262,14 +298,20 @@ impl Replay {
         let sent = self.fill(id);
         let response = self.exchange(&sent).await?;
         let has_new_cookies = self.store_cookies(id, &response);
+        self.learn(id, &response);
         let step = &self.recording.steps[id.index];
-        if response.status == step.response.status {
-            self.users.of(id).learn(id.index, step, &response);
-        }
         if step.has_password {
             self.users.logins.insert(id, self.channel.now());
         }
         Ok(StepOutcome { sent, is_as_recorded: has_same_outcome(&response, &step.response), response, has_new_cookies })
+    }
+
+    /// Takes the tokens and ids from the response to a step.
+    pub fn learn(&mut self, id: StepId, response: &ApiResponse) {
+        let step = &self.recording.steps[id.index];
+        if response.status == step.response.status {
+            self.users.of(id).learn(id.index, step, response);
+        }
     }
 
     pub fn store_cookies(&mut self, id: StepId, response: &ApiResponse) -> bool {
@@ -318,6 +360,12 @@ impl ReplayUsers {
             _ => self.first.fill(step, None, now),
         }
     }
+}
+
+/// How long to wait, if a rate limit has refused a request.
+pub(super) fn rate_limit(response: &ApiResponse) -> Option<Duration> {
+    let window = response.retry_after().unwrap_or(USUAL_RATE_WINDOW).min(MAX_RATE_WINDOW);
+    (response.status == 429).then_some(window + Duration::from_secs(1))
 }
 
 /// The history gets neither the headers nor the body.

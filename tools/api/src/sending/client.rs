@@ -8,8 +8,9 @@ use serde_json::Value;
 use sut::InitOutput;
 
 use super::account::{AccountBodies, ApiAccount, has_header_like};
-use super::channel::{OutgoingRequest, RequestChannel, Sent};
 use super::{objects, token_command};
+use crate::abort::Sent;
+use crate::channel::{OutgoingRequest, RequestChannel};
 use crate::file::template::{RequestTemplate, field_at};
 use crate::file::{LoginMethod, SuccessField};
 use crate::judging::answers::ApiResponse;
@@ -346,7 +347,6 @@ impl ApiClient {
 }
 
 fn retry_after(response: &ApiResponse, attempts: u32) -> Duration {
-    let asked = response.headers("retry-after").find_map(|seconds| seconds.parse().ok()).map(Duration::from_secs);
     let backoff = Duration::from_millis(250 << attempts);
-    asked.unwrap_or_default().max(backoff).min(MAX_RETRY_AFTER)
+    response.retry_after().unwrap_or_default().max(backoff).min(MAX_RETRY_AFTER)
 }

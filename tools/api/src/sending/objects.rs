@@ -10,7 +10,8 @@ use std::time::Duration;
 use base::{Fingerprint, Seed};
 use serde_json::{Value, json};
 
-use super::channel::Sent;
+use super::TestedApp;
+use crate::abort::Sent;
 use crate::file::template::{
     ETAG, EXISTING, LAST_SEGMENT, LISTED, LOGIN_ID, RequestTemplate, field_at, last_segments, placeholders, plain_text,
     scalar_fields,
@@ -22,7 +23,6 @@ use crate::judging::model::SetId;
 use crate::judging::observation::{Observation, OwnObject};
 use crate::judging::state::TAG;
 use crate::proposing::repairs::Refusal;
-use crate::session::ApiSession;
 
 /// The time for a request that was accepted for later (202).
 pub(crate) const ACCEPTED_WAIT: Duration = Duration::from_secs(1);
@@ -63,6 +63,8 @@ pub(crate) struct CreatedObjects {
     incomplete: BTreeSet<SetId>,
     /// The ids of the existing parents that were looked up in their lists.
     existing: BTreeMap<String, Value>,
+    /// For each list of all objects, the most entries that a response has had.
+    pub longest_lists: BTreeMap<String, usize>,
 }
 
 /// A request of an operation, ready to be sent.
@@ -90,6 +92,7 @@ impl CreatedObjects {
             unremovable: BTreeSet::new(),
             incomplete: BTreeSet::new(),
             existing: BTreeMap::new(),
+            longest_lists: BTreeMap::new(),
         }
     }
 
@@ -231,15 +234,15 @@ fn uuid(unique: &str) -> String {
 }
 
 /// Creates what the operations need, and sends their preconditions.
-pub(crate) async fn prepare(session: &mut ApiSession, operations: &[ApiOperation]) -> Sent<SetId> {
-    let set = session.objects.new_set();
-    let steps = preparation(&session.api, operations);
+pub(crate) async fn prepare(app: &mut TestedApp, operations: &[ApiOperation]) -> Sent<SetId> {
+    let set = app.objects.new_set();
+    let steps = preparation(&app.api, operations);
     for resource in &steps.resources {
-        create(session, set, resource).await?;
+        create(app, set, resource).await?;
     }
     for operation in &steps.preconditions {
-        let filled = fill(session, set, operation, 0).await?;
-        send(session, set, operation, &filled).await?.success(&operation.request)?;
+        let filled = fill(app, set, operation, 0).await?;
+        send(app, set, operation, &filled).await?.success(&operation.request)?;
     }
     Ok(set)
 }
@@ -268,59 +271,59 @@ pub(crate) fn preparation(api: &ApiFile, operations: &[ApiOperation]) -> Prepara
 }
 
 /// Adds an object to a set that has its parents.
-pub(crate) async fn create(session: &mut ApiSession, set: SetId, resource: &ApiResource) -> Sent<ApiObject> {
-    let created = try_create(session, set, resource).await?;
+pub(crate) async fn create(app: &mut TestedApp, set: SetId, resource: &ApiResource) -> Sent<ApiObject> {
+    let created = try_create(app, set, resource).await?;
     created.map_err(|refusal| format!("`{}` got {}", resource.create.endpoint(), refusal.description).into())
 }
 
 pub(crate) async fn try_create(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     set: SetId,
     resource: &ApiResource,
 ) -> Sent<Result<ApiObject, Refusal>> {
     let operation = resource.operation(format!("prepare {}", resource.name), resource.create.clone());
-    let filled = fill(session, set, &operation, 0).await?;
+    let filled = fill(app, set, &operation, 0).await?;
     if resource.is_profile() {
-        session.client.add_user(&filled.request.user);
+        app.client.add_user(&filled.request.user);
     }
-    let response = session.client.send(&operation.name, &filled.request).await?;
-    let object = add_created(session, set, &operation, &filled, &response, false);
+    let response = app.client.send(&operation.name, &filled.request).await?;
+    let object = add_created(app, set, &operation, &filled, &response, false);
     let Some(mut object) = object else { return Ok(Err(Refusal::new(&response, &filled.request))) };
     if resource.has_listed_key() {
-        find_in_list(session, set, resource).await?;
-        let listed = session.objects.prepared(set, &resource.name).filter(|it| it.fields.get(LISTED).is_some());
+        find_in_list(app, set, resource).await?;
+        let listed = app.objects.prepared(set, &resource.name).filter(|it| it.fields.get(LISTED).is_some());
         object = listed.ok_or(format!("the new {} is not in its list", resource.name))?.clone();
     }
-    let read = session.api.resource(&resource.name).and_then(|known| known.read.clone());
+    let read = app.api.resource(&resource.name).and_then(|known| known.read.clone());
     if object.was_accepted
         && let Some(read) = read
     {
-        let read = fill_for(session, set, Some(&object), &read)?;
-        wait_until_readable(session, &read, &resource.missing).await?;
+        let read = fill_for(app, set, Some(&object), &read)?;
+        wait_until_readable(app, &read, &resource.missing).await?;
     }
     Ok(Ok(object))
 }
 
 /// Gives the objects of a set the keys that their creations have not returned.
-pub(crate) async fn find_listed_keys(session: &mut ApiSession, set: SetId) -> Sent<()> {
-    for resource in Vec::from_iter(session.api.resources.iter().filter(|it| it.has_listed_key()).cloned()) {
-        find_in_list(session, set, &resource).await?;
+pub(crate) async fn find_listed_keys(app: &mut TestedApp, set: SetId) -> Sent<()> {
+    for resource in Vec::from_iter(app.api.resources.iter().filter(|it| it.has_listed_key()).cloned()) {
+        find_in_list(app, set, &resource).await?;
     }
     Ok(())
 }
 
 /// Adds its entry to each object of a resource that has none yet. Waits once for those that are queued.
-pub(crate) async fn find_in_list(session: &mut ApiSession, set: SetId, resource: &ApiResource) -> Sent<()> {
+pub(crate) async fn find_in_list(app: &mut TestedApp, set: SetId, resource: &ApiResource) -> Sent<()> {
     let Some(list) = &resource.list else { return Ok(()) };
-    let deadline = session.channel.now() + session.settings.settle;
-    for index in 0..session.objects.in_set(set).len() {
-        let mut object = session.objects.in_set(set)[index].clone();
+    let deadline = app.channel.now() + app.client.settings.settle;
+    for index in 0..app.objects.in_set(set).len() {
+        let mut object = app.objects.in_set(set)[index].clone();
         let Some(marker) = object.marker.clone() else { continue };
         while object.resource == resource.name && object.fields.get(LISTED).is_none() {
-            let read = fill_for(session, set, None, list)?;
-            let response = session.client.send(&format!("list {}", resource.name), &read).await?;
+            let read = fill_for(app, set, None, list)?;
+            let response = app.client.send(&format!("list {}", resource.name), &read).await?;
             // The same request twice may have made two.
-            let is_free = |entry: &&Value| session.objects.in_set(set).iter().all(|it| it.fields[LISTED] != **entry);
+            let is_free = |entry: &&Value| app.objects.in_set(set).iter().all(|it| it.fields[LISTED] != **entry);
             let own = entries(&response.json)
                 .into_iter()
                 .flatten()
@@ -329,67 +332,67 @@ pub(crate) async fn find_in_list(session: &mut ApiSession, set: SetId, resource:
             if let Some(entry) = own {
                 object.fields[LISTED] = entry.clone();
                 object.fields[LAST_SEGMENT] = last_segments(&object.fields).into();
-                object.path = path_of(session, set, &object);
-                session.objects.owners.extend(object.path.clone().map(|path| (path, set)));
-            } else if object.was_accepted && session.channel.now() < deadline {
-                session.channel.sleep(ACCEPTED_WAIT / 4).await?;
+                object.path = path_of(app, set, &object);
+                app.objects.owners.extend(object.path.clone().map(|path| (path, set)));
+            } else if object.was_accepted && app.channel.now() < deadline {
+                app.channel.sleep(ACCEPTED_WAIT / 4).await?;
             } else {
                 object.was_accepted = false;
                 break;
             }
         }
-        session.objects.sets.entry(set).or_default()[index] = object;
+        app.objects.sets.entry(set).or_default()[index] = object;
     }
     Ok(())
 }
 
 /// Looks up the ids of the existing parents, if a request needs one for the first time.
-pub(crate) async fn find_existing(session: &mut ApiSession, request: &RequestTemplate) -> Sent<()> {
+pub(crate) async fn find_existing(app: &mut TestedApp, request: &RequestTemplate) -> Sent<()> {
     for name in Vec::from_iter(request.placeholders().filter_map(|name| name.strip_prefix(EXISTING))) {
-        let Some(ExistingParent::Listed { list, field }) = session.api.existing.get(name).cloned() else { continue };
-        if session.objects.existing.contains_key(name) {
+        let Some(ExistingParent::Listed { list, field }) = app.api.existing.get(name).cloned() else { continue };
+        if app.objects.existing.contains_key(name) {
             continue;
         }
-        let read = fill_for(session, SetId::default(), None, &list)?;
-        let response = session.client.send("look for a parent", &read).await?.success(&list)?;
-        let is_older = |entry: &&Value| !entry.to_string().contains(&session.objects.run_tag);
+        let read = fill_for(app, SetId::default(), None, &list)?;
+        let response = app.client.send("look for a parent", &read).await?.success(&list)?;
+        let is_older = |entry: &&Value| !entry.to_string().contains(&app.objects.run_tag);
         let id = entries(&response.json).into_iter().flatten().find(is_older).and_then(|entry| field_at(entry, &field));
         let id = id.ok_or(format!("`{}` has no entry with `{field}`", list.endpoint()))?;
-        session.objects.existing.insert(name.into(), id.clone());
+        app.objects.existing.insert(name.into(), id.clone());
     }
     Ok(())
 }
 
-async fn wait_until_readable(session: &mut ApiSession, read: &RequestTemplate, missing: &str) -> Sent<()> {
-    let deadline = session.channel.now() + session.settings.settle;
+async fn wait_until_readable(app: &mut TestedApp, read: &RequestTemplate, missing: &str) -> Sent<()> {
+    let deadline = app.channel.now() + app.client.settings.settle;
     loop {
-        let response = session.client.send("wait for the object", read).await?;
-        if (response.is_success() && !response.is_missing(missing)) || session.channel.now() >= deadline {
+        let response = app.client.send("wait for the object", read).await?;
+        if (response.is_success() && !response.is_missing(missing)) || app.channel.now() >= deadline {
             return response.success(read).map(drop);
         }
-        session.channel.sleep(ACCEPTED_WAIT / 10).await?;
+        app.channel.sleep(ACCEPTED_WAIT / 10).await?;
     }
 }
 
 /// Requests with the same operation and `variant` get the same `{unique}`.
 pub(crate) async fn fill(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     set: SetId,
     operation: &ApiOperation,
     variant: u64,
 ) -> Sent<FilledRequest> {
     for user in Vec::from_iter(operation.request.placeholders().filter_map(|name| name.strip_prefix("login."))) {
-        session.client.log_in(user).await?;
+        app.client.log_in(user).await?;
     }
     if operation.request.has(LOGIN_ID) {
-        session.client.log_in("").await?;
+        app.client.log_in("").await?;
     }
-    find_existing(session, &operation.request).await?;
+    find_existing(app, &operation.request).await?;
     let mut etag = None;
     if operation.request.has(ETAG) {
-        let read = session.api.resource(&operation.resource).and_then(|it| it.read.clone());
-        let read = fill_for(session, set, None, &read.ok_or("`{etag}` needs the resource's `read`")?)?;
-        etag = session
+        let read = app.api.resource(&operation.resource).and_then(|it| it.read.clone());
+        let read = fill_for(app, set, None, &read.ok_or("`{etag}` needs the resource's `read`")?)?;
+        etag = app
             .client
             .send(&format!("read {}", operation.resource), &read)
             .await?
@@ -397,12 +400,12 @@ pub(crate) async fn fill(
             .next()
             .map(String::from);
     }
-    let unique = session.objects.tag(set) + &unique_suffix(operation, variant);
+    let unique = app.objects.tag(set) + &unique_suffix(operation, variant);
     let request = operation.request.fill(&|name| match name {
         "unique" => Some(unique.as_str().into()),
         "uuid" => Some(uuid(&unique).into()),
         ETAG => etag.as_deref().map(Value::from),
-        _ => lookup(session, set, None, name),
+        _ => lookup(app, set, None, name),
     })?;
     Ok(FilledRequest { request, unique })
 }
@@ -413,68 +416,68 @@ pub(crate) fn unique_suffix(operation: &ApiOperation, variant: u64) -> String {
 
 /// Fills a request that makes up no value. `object` stands for its resource.
 pub(crate) fn fill_for(
-    session: &ApiSession,
+    app: &TestedApp,
     set: SetId,
     object: Option<&ApiObject>,
     request: &RequestTemplate,
 ) -> Result<RequestTemplate, String> {
-    request.fill(&|name| lookup(session, set, object, name))
+    request.fill(&|name| lookup(app, set, object, name))
 }
 
-pub(crate) fn lookup(session: &ApiSession, set: SetId, object: Option<&ApiObject>, placeholder: &str) -> Option<Value> {
+pub(crate) fn lookup(app: &TestedApp, set: SetId, object: Option<&ApiObject>, placeholder: &str) -> Option<Value> {
     match placeholder.split_once('.').unwrap_or((placeholder, "")) {
-        ("login", user) => session.client.user_name(user).map(Value::from),
-        ("word" | "unique", "") => Some(session.objects.tag(set).into()),
-        ("uuid", "") => Some(uuid(&session.objects.tag(set)).into()),
-        (LOGIN_ID, "") => session.client.own_id(""),
+        ("login", user) => app.client.user_name(user).map(Value::from),
+        ("word" | "unique", "") => Some(app.objects.tag(set).into()),
+        ("uuid", "") => Some(uuid(&app.objects.tag(set)).into()),
+        (LOGIN_ID, "") => app.client.own_id(""),
         (name, "") => {
             let name = name.strip_prefix(EXISTING)?;
-            match session.api.existing.get(name)? {
+            match app.api.existing.get(name)? {
                 ExistingParent::Given(id) => {
                     Some(id.parse::<serde_json::Number>().map_or_else(|_| id.as_str().into(), Value::from))
                 }
-                ExistingParent::Listed { .. } => session.objects.existing.get(name).cloned(),
+                ExistingParent::Listed { .. } => app.objects.existing.get(name).cloned(),
             }
         }
         (resource, field) => {
-            let object = object.filter(|it| it.resource == resource).or(session.objects.prepared(set, resource))?;
+            let object = object.filter(|it| it.resource == resource).or(app.objects.prepared(set, resource))?;
             field_at(&object.fields, field).cloned()
         }
     }
 }
 
 pub(crate) async fn send(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     set: SetId,
     operation: &ApiOperation,
     filled: &FilledRequest,
 ) -> Sent<ApiResponse> {
-    let response = session.client.send(&operation.name, &filled.request).await?;
-    note_response(session, set, operation, filled, &response);
+    let response = app.client.send(&operation.name, &filled.request).await?;
+    note_response(app, set, operation, filled, &response);
     Ok(response)
 }
 
 /// Remembers what an operation has created or deleted.
 pub(crate) fn note_response(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     set: SetId,
     operation: &ApiOperation,
     filled: &FilledRequest,
     response: &ApiResponse,
 ) {
     match operation.kind {
-        OperationKind::Create => drop(add_created(session, set, operation, filled, response, true)),
-        OperationKind::Update if session.api.is_rename(operation) => {
-            add_renamed(session, set, &operation.resource, &filled.unique);
+        OperationKind::Create => drop(add_created(app, set, operation, filled, response, true)),
+        OperationKind::Update if app.api.is_rename(operation) => {
+            add_renamed(app, set, &operation.resource, &filled.unique);
         }
         OperationKind::Delete if response.is_success() => {
-            let all = session.objects.sets.entry(set).or_default();
+            let all = app.objects.sets.entry(set).or_default();
             all.iter_mut()
                 .filter(|it| it.resource == operation.resource && !it.is_result)
                 .for_each(|it| it.was_deleted = true);
         }
         OperationKind::Action if response.status == 201 && !is_below_object(&operation.request) => {
-            session.objects.leave_behind(format!("perhaps what each `{}` has created", operation.request.endpoint()));
+            app.objects.leave_behind(format!("perhaps what each `{}` has created", operation.request.endpoint()));
         }
         _ => {}
     }
@@ -485,7 +488,7 @@ pub(crate) fn is_below_object(request: &RequestTemplate) -> bool {
 }
 
 fn add_created(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     set: SetId,
     operation: &ApiOperation,
     filled: &FilledRequest,
@@ -495,10 +498,9 @@ fn add_created(
     let FilledRequest { request, unique } = filled;
     let has_parent = is_below_object(&operation.request);
     if !response.is_success() && response.status != 303 {
-        session.objects.incomplete.insert(set);
+        app.objects.incomplete.insert(set);
         if response.is_uncertain && !has_parent && response.meaning != 500 {
-            session
-                .objects
+            app.objects
                 .leave_behind(format!("perhaps the {} `{unique}`, whose creation got no answer", operation.resource));
         }
         return None;
@@ -529,45 +531,43 @@ fn add_created(
     };
     // An upsert that meets the object of the other request may return nothing.
     let lacks_path =
-        |it: &ApiResource| it.item().is_some() && !it.has_listed_key() && path_of(session, set, &object).is_none();
-    if is_result && response.status == 204 && session.api.resource(&object.resource).is_some_and(lacks_path) {
-        session.objects.incomplete.insert(set);
+        |it: &ApiResource| it.item().is_some() && !it.has_listed_key() && path_of(app, set, &object).is_none();
+    if is_result && response.status == 204 && app.api.resource(&object.resource).is_some_and(lacks_path) {
+        app.objects.incomplete.insert(set);
         return None;
     }
-    Some(add_object(session, set, object))
+    Some(add_object(app, set, object))
 }
 
 /// Adds the object under its new name, whether it has got there or not. Reads show which.
-fn add_renamed(session: &mut ApiSession, set: SetId, resource: &str, name: &str) -> Option<ApiObject> {
-    let mut object = session.objects.prepared(set, resource)?.clone();
-    let key = session.api.resource(resource)?.key_field()?;
+fn add_renamed(app: &mut TestedApp, set: SetId, resource: &str, name: &str) -> Option<ApiObject> {
+    let mut object = app.objects.prepared(set, resource)?.clone();
+    let key = app.api.resource(resource)?.key_field()?;
     *object.fields.pointer_mut(&format!("/{}", key.replace('.', "/")))? = name.into();
-    Some(add_object(session, set, ApiObject { marker: Some(name.into()), is_result: true, ..object }))
+    Some(add_object(app, set, ApiObject { marker: Some(name.into()), is_result: true, ..object }))
 }
 
-fn path_of(session: &ApiSession, set: SetId, object: &ApiObject) -> Option<String> {
+fn path_of(app: &TestedApp, set: SetId, object: &ApiObject) -> Option<String> {
     // The profiles of all users have one path.
-    let item = session.api.resource(&object.resource).filter(|it| !it.is_profile())?.item()?;
-    let item = fill_for(session, set, Some(object), &RequestTemplate { headers: Vec::new(), ..item.clone() }).ok()?;
+    let item = app.api.resource(&object.resource).filter(|it| !it.is_profile())?.item()?;
+    let item = fill_for(app, set, Some(object), &RequestTemplate { headers: Vec::new(), ..item.clone() }).ok()?;
     Some(format!("{} {}", item.path, item.body).trim_end().into())
 }
 
-fn add_object(session: &mut ApiSession, set: SetId, mut object: ApiObject) -> ApiObject {
-    object.path = path_of(session, set, &object);
+fn add_object(app: &mut TestedApp, set: SetId, mut object: ApiObject) -> ApiObject {
+    object.path = path_of(app, set, &object);
     // The same request twice may return one object twice.
-    let is_known = object.path.clone().and_then(|path| session.objects.owners.insert(path, set)) == Some(set);
-    if !is_known || !session.objects.in_set(set).iter().any(|it| it.is_result && it.path == object.path) {
-        session.objects.sets.entry(set).or_default().push(object.clone());
+    let is_known = object.path.clone().and_then(|path| app.objects.owners.insert(path, set)) == Some(set);
+    if !is_known || !app.objects.in_set(set).iter().any(|it| it.is_result && it.path == object.path) {
+        app.objects.sets.entry(set).or_default().push(object.clone());
     }
-    if session.settings.is_attached {
-        session.save_record();
-    }
+    app.save_left_behind();
     object
 }
 
 /// Follows an object whose path an update has changed, so that it can be removed.
-pub(crate) fn follow_move(session: &mut ApiSession, set: SetId, resource: &str, response: &ApiResponse) {
-    let moved = session.objects.sets.entry(set).or_default().iter_mut().filter(|object| object.resource == resource);
+pub(crate) fn follow_move(app: &mut TestedApp, set: SetId, resource: &str, response: &ApiResponse) {
+    let moved = app.objects.sets.entry(set).or_default().iter_mut().filter(|object| object.resource == resource);
     for object in moved {
         response.json.as_object().into_iter().flatten().for_each(|(name, value)| object.fields[name] = value.clone());
     }

@@ -3,13 +3,13 @@
 
 use serde_json::Value;
 
-use super::channel::{Sent, attempt};
+use super::TestedApp;
 use super::objects::{self, ACCEPTED_WAIT, ApiObject, PRECONDITION_REQUIRED};
+use crate::abort::{Sent, attempt};
 use crate::file::template::{ETAG, RequestTemplate};
 use crate::file::{ApiFile, ApiResource};
 use crate::judging::answers::ApiResponse;
 use crate::judging::model::SetId;
-use crate::session::ApiSession;
 
 /// After this many removals without a response, the server is taken to be down.
 const MAX_UNANSWERED: usize = 3;
@@ -23,10 +23,10 @@ enum Presence {
     There(Option<String>),
 }
 
-pub(crate) async fn remove_all(session: &mut ApiSession) -> Sent<()> {
+pub(crate) async fn remove_all(app: &mut TestedApp) -> Sent<()> {
     let mut unanswered = 0;
-    for set in session.objects.sets().into_iter().rev() {
-        if unanswered < MAX_UNANSWERED && attempt(remove_set(session, set).await)?.is_err() {
+    for set in app.objects.sets().into_iter().rev() {
+        if unanswered < MAX_UNANSWERED && attempt(remove_set(app, set).await)?.is_err() {
             unanswered += 1;
         }
     }
@@ -34,20 +34,20 @@ pub(crate) async fn remove_all(session: &mut ApiSession) -> Sent<()> {
 }
 
 /// If this fails, [`remove_all`] tries again.
-pub(crate) async fn remove(session: &mut ApiSession, set: SetId) -> Sent<()> {
-    attempt(remove_set(session, set).await).map(drop)
+pub(crate) async fn remove(app: &mut TestedApp, set: SetId) -> Sent<()> {
+    attempt(remove_set(app, set).await).map(drop)
 }
 
 /// Removes children before their parents. On a system that the run has started, this only keeps the
 /// lists of all objects short.
-async fn remove_set(session: &mut ApiSession, set: SetId) -> Sent<()> {
-    let is_attached = session.settings.is_attached;
-    objects::find_listed_keys(session, set).await?;
+async fn remove_set(app: &mut TestedApp, set: SetId) -> Sent<()> {
+    let is_attached = app.client.settings.is_attached;
+    objects::find_listed_keys(app, set).await?;
     let mut remaining = Vec::new();
-    for object in session.objects.in_set(set).to_vec().into_iter().rev() {
-        let resource = session.api.resource(&object.resource).cloned().unwrap_or_default();
+    for object in app.objects.in_set(set).to_vec().into_iter().rev() {
+        let resource = app.api.resource(&object.resource).cloned().unwrap_or_default();
         let is_listed_by_parent = resource.list.iter().all(|list| !list.resource_names().is_empty());
-        if (is_attached || !is_listed_by_parent) && !try_remove(session, set, &resource, &object).await? {
+        if (is_attached || !is_listed_by_parent) && !try_remove(app, set, &resource, &object).await? {
             remaining.push((resource, object));
         }
     }
@@ -55,21 +55,21 @@ async fn remove_set(session: &mut ApiSession, set: SetId) -> Sent<()> {
     // empties a trash.
     for (resource, object) in remaining {
         let goes_with_parent = object.has_parent && resource.read.is_none();
-        if is_attached && !goes_with_parent && !try_remove(session, set, &resource, &object).await? {
-            session.objects.leave(&object);
+        if is_attached && !goes_with_parent && !try_remove(app, set, &resource, &object).await? {
+            app.objects.leave(&object);
         }
     }
-    session.objects.forget(set);
+    app.objects.forget(set);
     Ok(())
 }
 
 /// Returns whether the object is gone.
-async fn try_remove(session: &mut ApiSession, set: SetId, resource: &ApiResource, object: &ApiObject) -> Sent<bool> {
+async fn try_remove(app: &mut TestedApp, set: SetId, resource: &ApiResource, object: &ApiObject) -> Sent<bool> {
     // Without a read, nothing would show whose object has the id now.
-    if session.objects.is_replaced(set, object) || (object.was_deleted && resource.read.is_none()) {
+    if app.objects.is_replaced(set, object) || (object.was_deleted && resource.read.is_none()) {
         return Ok(true);
     }
-    let read = resource.read.as_ref().and_then(|read| objects::fill_for(session, set, Some(object), read).ok());
+    let read = resource.read.as_ref().and_then(|read| objects::fill_for(app, set, Some(object), read).ok());
     let mut etag = None;
     if let Some(read) = &read {
         let has_own_name = object.marker.as_ref().is_some_and(|marker| read.path.contains(marker));
@@ -77,9 +77,9 @@ async fn try_remove(session: &mut ApiSession, set: SetId, resource: &ApiResource
             resource.delete.as_ref().map(RequestTemplate::bare_path) != resource.item().map(RequestTemplate::bare_path);
         // A deletion waits in the same queue as the creation. And a trial may have emptied only one of two paths.
         let may_be_hidden = has_own_name && (object.was_accepted || has_second_path);
-        match presence(session, set, resource, object, read).await? {
+        match presence(app, set, resource, object, read).await? {
             Presence::Gone if may_be_hidden => {
-                let response = delete(session, set, resource, object, None).await?;
+                let response = delete(app, set, resource, object, None).await?;
                 return Ok(!object.was_accepted || response.is_some_and(|it| it.is_success() || it.is_missing("")));
             }
             Presence::Gone => return Ok(true),
@@ -87,14 +87,14 @@ async fn try_remove(session: &mut ApiSession, set: SetId, resource: &ApiResource
             Presence::There(tag) => etag = tag,
         }
     }
-    let Some(response) = delete(session, set, resource, object, etag).await? else { return Ok(false) };
-    let Some(read) = read.filter(|_| session.settings.is_attached && response.is_success()) else {
+    let Some(response) = delete(app, set, resource, object, etag).await? else { return Ok(false) };
+    let Some(read) = read.filter(|_| app.client.settings.is_attached && response.is_success()) else {
         return Ok(response.is_success() || response.is_missing(""));
     };
     // A cache or a queue may take a moment.
-    for wait in [0, 1, 10].map(|tenths| ACCEPTED_WAIT.min(session.settings.settle) * tenths / 10) {
-        session.channel.sleep(wait).await?;
-        if !matches!(presence(session, set, resource, object, &read).await?, Presence::There(_)) {
+    for wait in [0, 1, 10].map(|tenths| ACCEPTED_WAIT.min(app.client.settings.settle) * tenths / 10) {
+        app.channel.sleep(wait).await?;
+        if !matches!(presence(app, set, resource, object, &read).await?, Presence::There(_)) {
             return Ok(true);
         }
     }
@@ -102,21 +102,21 @@ async fn try_remove(session: &mut ApiSession, set: SetId, resource: &ApiResource
 }
 
 async fn presence(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     set: SetId,
     resource: &ApiResource,
     object: &ApiObject,
     read: &RequestTemplate,
 ) -> Sent<Presence> {
-    let response = session.client.send(&format!("remove {}", resource.name), read).await?;
+    let response = app.client.send(&format!("remove {}", resource.name), read).await?;
     if response.is_inconclusive() {
         return Err(response.failure(read));
     }
     let text = response.text.to_lowercase();
     let is_ours = |marker: &String| {
-        [&read.path, &read.body, &text].iter().any(|it| it.contains(marker)) || text.contains(&session.objects.tag(set))
+        [&read.path, &read.body, &text].iter().any(|it| it.contains(marker)) || text.contains(&app.objects.tag(set))
     };
-    Ok(if reads_as_missing(&session.api, resource, &response) {
+    Ok(if reads_as_missing(&app.api, resource, &response) {
         Presence::Gone
     } else if (response.is_success() && !object.marker.as_ref().is_none_or(is_ours))
         || (!response.is_success() && object.was_deleted)
@@ -136,7 +136,7 @@ fn reads_as_missing(api: &ApiFile, resource: &ApiResource, response: &ApiRespons
 
 /// `None` if the resource has no way to delete.
 async fn delete(
-    session: &mut ApiSession,
+    app: &mut TestedApp,
     set: SetId,
     resource: &ApiResource,
     object: &ApiObject,
@@ -144,14 +144,14 @@ async fn delete(
 ) -> Sent<Option<ApiResponse>> {
     let value = |name: &str| match name {
         ETAG => etag.as_deref().map(Value::from),
-        _ => objects::lookup(session, set, Some(object), name),
+        _ => objects::lookup(app, set, Some(object), name),
     };
     let Some(Ok(mut request)) = resource.delete.as_ref().map(|delete| delete.fill(&value)) else { return Ok(None) };
     let name = format!("remove {}", resource.name);
-    let mut response = session.client.send(&name, &request).await?;
+    let mut response = app.client.send(&name, &request).await?;
     if let Some(etag) = etag.filter(|_| response.meaning == PRECONDITION_REQUIRED) {
         request.headers.push(format!("If-Match: {etag}"));
-        response = session.client.send(&name, &request).await?;
+        response = app.client.send(&name, &request).await?;
     }
     if response.is_inconclusive() { Err(response.failure(&request)) } else { Ok(Some(response)) }
 }

@@ -6,8 +6,9 @@ use base::NodeId;
 use runner::{HookContext, HostCommand};
 use sut::NodeTemplates;
 
-use super::channel::{RequestChannel, Sent};
-use super::hook::ScriptHook;
+use crate::abort::Sent;
+use crate::channel::RequestChannel;
+use crate::channel::hook::ScriptHook;
 
 const TIME_LIMIT: Duration = Duration::from_secs(60);
 const OUTPUT_FILE: &str = "clients/token-command";

@@ -25,6 +25,7 @@ mod tried_kinds;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_workload::TestLedger;
 use runner::oracles::AssertionRecord;
 
 use crate::case::Case;
@@ -60,6 +61,8 @@ pub(crate) struct Coverage {
     /// The operations that have shown one with a fault at a call.
     pub failed_writes: BTreeSet<String>,
     pub suspects: SuspectList,
+    /// Of all runs with the workload `api`, also those that go on or were interrupted.
+    pub api_ledger: TestLedger,
     pub points: CrashPoints,
     pub costs: SearchCosts,
     pub functions: HoldPlaces,

@@ -2,16 +2,24 @@
 
 use std::collections::BTreeSet;
 
-use api_workload::ApiSuspect;
+use api_workload::{ApiSuspect, TestEnd, TestLedger, TestName};
 
 use crate::case::Case;
 use crate::trial::Trial;
 
-/// After so many fresh runs without the bug, it is taken for an effect of the undo.
-const MAX_TRIES_PER_BUG: usize = 2;
+/// After so many fresh runs of one test without the bug, it is taken for an effect of the undo. After as many
+/// without a verdict, only `--resume` tries it again.
+const MAX_TRIES_PER_TEST: usize = 2;
 
 #[derive(Default)]
-pub(crate) struct SuspectList(Vec<(ApiSuspect, SuspectState)>);
+pub(crate) struct SuspectList(Vec<Entry>);
+
+struct Entry {
+    suspect: ApiSuspect,
+    state: SuspectState,
+    /// Its fresh runs that had no verdict.
+    undecided_runs: usize,
+}
 
 #[derive(Clone, Copy, PartialEq)]
 enum SuspectState {
@@ -19,66 +27,113 @@ enum SuspectState {
     Running,
     Confirmed,
     Cleared,
-    /// Its fresh run had no verdict.
-    Undecided,
 }
 
 impl SuspectList {
-    /// The one to confirm next.
+    /// The one to confirm next. It is the first of its likely cause, if any is.
     pub(crate) fn next(&self) -> Option<&ApiSuspect> {
-        let is_idle = |suspect: &&ApiSuspect| self.count_like(suspect, SuspectState::Running) == 0;
-        let due = self.unsettled().filter(|(_, state)| *state == SuspectState::Open).map(|(suspect, _)| suspect);
-        due.filter(is_idle).min_by_key(|suspect| suspect.rank())
-    }
-
-    /// Those that are neither confirmed nor cleared, by their steps.
-    pub(crate) fn undecided(&self) -> Vec<String> {
-        Vec::from_iter(BTreeSet::from_iter(self.unsettled().map(|(suspect, _)| suspect.operations.join(" beside "))))
-    }
-
-    /// Gives those whose fresh run had no verdict another.
-    pub(crate) fn reopen(&mut self) {
-        let undecided = self.0.iter_mut().filter(|(_, state)| *state == SuspectState::Undecided);
-        undecided.for_each(|(_, state)| *state = SuspectState::Open);
-    }
-
-    fn unsettled(&self) -> impl Iterator<Item = &(ApiSuspect, SuspectState)> {
-        self.0.iter().filter(|(suspect, state)| {
-            let is_cleared =
-                *state == SuspectState::Cleared || self.count_like(suspect, SuspectState::Cleared) >= MAX_TRIES_PER_BUG;
-            !is_cleared && self.count_like(suspect, SuspectState::Confirmed) == 0
-        })
-    }
-
-    pub(crate) fn cleared(&self) -> usize {
-        self.0.iter().filter(|(_, state)| *state == SuspectState::Cleared).count()
-    }
-
-    pub(super) fn count_draws(&mut self, case: &Case) {
-        self.set_state(case, SuspectState::Running);
-    }
-
-    pub(super) fn add(&mut self, trial: &Trial) {
-        let state = match (trial.api_findings.is_empty(), trial.has_verdict()) {
-            (false, _) => SuspectState::Confirmed,
-            (true, true) => SuspectState::Cleared,
-            (true, false) => SuspectState::Undecided,
+        let is_due = |entry: &&Entry| {
+            let undecided_runs: usize = self.twins(&entry.suspect).map(|twin| twin.undecided_runs).sum();
+            undecided_runs < MAX_TRIES_PER_TEST && !self.is_explained(&entry.suspect, SuspectState::Running)
         };
-        self.set_state(&trial.case, state);
-        for suspect in &trial.api_suspects {
-            if self.0.iter().all(|(known, _)| known != suspect) {
-                self.0.push((suspect.clone(), SuspectState::Open));
+        let has_tried_cause = |suspect: &ApiSuspect| {
+            let is_tried = |other: &&Entry| other.state != SuspectState::Open || other.undecided_runs > 0;
+            self.0.iter().filter(is_tried).any(|other| !other.suspect.views.is_disjoint(&suspect.views))
+        };
+        let due = self.unsettled().filter(|entry| entry.state == SuspectState::Open).filter(is_due);
+        due.map(|entry| &entry.suspect).min_by_key(|suspect| (has_tried_cause(suspect), suspect.rank()))
+    }
+
+    /// Those that are neither confirmed nor cleared, in words.
+    pub(crate) fn undecided(&self) -> Vec<String> {
+        Vec::from_iter(BTreeSet::from_iter(self.unsettled().map(|entry| entry.suspect.operations.join(" beside "))))
+    }
+
+    /// What was wrong with each of those.
+    pub(crate) fn undecided_descriptions(&self) -> BTreeSet<String> {
+        self.unsettled().map(|entry| describe(&entry.suspect)).collect()
+    }
+
+    pub(crate) fn cleared(&self) -> BTreeSet<String> {
+        self.0.iter().filter(|entry| entry.state == SuspectState::Cleared).map(|it| describe(&it.suspect)).collect()
+    }
+
+    /// Gives those whose fresh runs had no verdict new ones.
+    pub(crate) fn reopen(&mut self) {
+        self.0.iter_mut().for_each(|entry| entry.undecided_runs = 0);
+    }
+
+    /// Ends the tests whose suspects are all settled.
+    pub(crate) fn settle(&self, ledger: &mut TestLedger) {
+        for Entry { suspect, .. } in &self.0 {
+            let test = TestName::from_steps(&suspect.operations);
+            if self.is_explained(suspect, SuspectState::Confirmed) {
+                ledger.add(&test, TestEnd::Failed);
+            } else if self.unsettled().all(|open| open.suspect.operations != suspect.operations) {
+                let wrong = Vec::from_iter(suspect.views.iter().cloned()).join(", ");
+                ledger.add(&test, TestEnd::Cleared { wrong });
             }
         }
     }
 
-    fn set_state(&mut self, case: &Case, new: SuspectState) {
-        self.0.iter_mut().filter(|(suspect, _)| case.is_for_suspect(suspect)).for_each(|(_, state)| *state = new);
+    /// Returns those that are the first of their likely cause, in words.
+    pub(crate) fn add_suspects(&mut self, suspects: &[ApiSuspect]) -> Vec<String> {
+        let mut news = Vec::new();
+        for suspect in suspects {
+            if self.0.iter().any(|known| known.suspect == *suspect) {
+                continue;
+            }
+            if !self.0.iter().any(|known| known.suspect.explains(suspect)) {
+                news.push(describe(suspect));
+            }
+            self.0.push(Entry { suspect: suspect.clone(), state: SuspectState::Open, undecided_runs: 0 });
+        }
+        news
     }
 
-    fn count_like(&self, suspect: &ApiSuspect, wanted: SuspectState) -> usize {
-        self.0.iter().filter(|(other, state)| *state == wanted && other.explains(suspect)).count()
+    pub(super) fn count_draws(&mut self, case: &Case) {
+        self.entries_of(case).for_each(|entry| entry.state = SuspectState::Running);
     }
+
+    /// A run that could not send or judge its suspect decides nothing.
+    pub(super) fn add(&mut self, trial: &Trial) {
+        for entry in self.entries_of(&trial.case) {
+            entry.state = if !trial.api_findings.is_empty() {
+                SuspectState::Confirmed
+            } else if trial.has_cleared_suspect {
+                SuspectState::Cleared
+            } else {
+                entry.undecided_runs += 1;
+                SuspectState::Open
+            };
+        }
+        self.add_suspects(&trial.api_suspects);
+    }
+
+    fn unsettled(&self) -> impl Iterator<Item = &Entry> {
+        self.0.iter().filter(|Entry { suspect, state, .. }| {
+            let cleared_twins = self.twins(suspect).filter(|twin| twin.state == SuspectState::Cleared).count();
+            let is_cleared = *state == SuspectState::Cleared || cleared_twins >= MAX_TRIES_PER_TEST;
+            !is_cleared && !self.is_explained(suspect, SuspectState::Confirmed)
+        })
+    }
+
+    fn entries_of<'a>(&'a mut self, case: &'a Case) -> impl Iterator<Item = &'a mut Entry> {
+        self.0.iter_mut().filter(|entry| case.is_for_suspect(&entry.suspect))
+    }
+
+    /// Those of the same test with the same wrong views, among them itself.
+    fn twins<'a>(&'a self, suspect: &'a ApiSuspect) -> impl Iterator<Item = &'a Entry> {
+        self.0.iter().filter(|it| it.suspect.operations == suspect.operations && it.suspect.views == suspect.views)
+    }
+
+    fn is_explained(&self, suspect: &ApiSuspect, by: SuspectState) -> bool {
+        self.0.iter().any(|other| other.state == by && other.suspect.explains(suspect))
+    }
+}
+
+fn describe(suspect: &ApiSuspect) -> String {
+    if suspect.description.is_empty() { suspect.operations.join(" beside ") } else { suspect.description.clone() }
 }
 
 #[cfg(test)]
@@ -87,36 +142,36 @@ mod tests {
     use crate::trial::Outcome;
 
     #[test]
-    fn a_bug_gets_fresh_runs_until_one_confirms_it_or_two_do_not() {
-        let suspect = |trial: &str| {
+    fn a_bug_gets_fresh_runs_until_one_confirms_it_or_two_of_each_test_do_not() {
+        let suspect = |(step, trial): (&str, &str)| {
             let mut suspect = ApiSuspect::default();
-            suspect.operations = vec!["1 buy".into(); 2];
+            suspect.operations = vec![step.into(); 2];
             suspect.views.insert("new orders".into());
             suspect.trial = trial.into();
             suspect
         };
-        // The outcome and the findings of each fresh run; how many there are, and how many suspects stay undecided.
-        for (outcome, findings, expected) in [
-            (Outcome::Failed(Default::default()), 1, (1, 0)),
-            (Outcome::Passed, 0, (2, 0)),
-            (Outcome::Error("killed".into()), 0, (3, 1)),
-        ] {
+        let suspects = [("1 buy", "a"), ("1 buy", "b"), ("1 buy", "c"), ("2 buy", "a")].map(suspect);
+        let cleared = TestEnd::Cleared { wrong: "new orders".into() };
+        // What each fresh run shows; how many there are, how many tests stay undecided, and their end.
+        for (findings, has_cleared_suspect, expected) in
+            [(1, false, (1, 0, Some(TestEnd::Failed))), (0, true, (3, 0, Some(cleared))), (0, false, (4, 2, None))]
+        {
             let mut list = SuspectList::default();
-            let api_suspects = ["a", "b", "c"].map(suspect).into();
-            list.add(&Trial { api_suspects, ..Trial::new(Case::default(), Outcome::Passed) });
+            assert_eq!(list.add_suspects(&suspects), ["1 buy beside 1 buy"]);
             let mut runs = 0;
             while let Some(next) = list.next() {
                 let mut case = Case::default();
                 case.set_suspect(next);
                 list.count_draws(&case);
                 assert!(list.next().is_none());
-                list.add(&Trial {
-                    api_findings: vec![Default::default(); findings],
-                    ..Trial::new(case, outcome.clone())
-                });
+                let api_findings = vec![Default::default(); findings];
+                list.add(&Trial { api_findings, has_cleared_suspect, ..Trial::new(case, Outcome::Passed) });
                 runs += 1;
             }
-            assert_eq!((runs, list.undecided().len()), expected);
+            let mut ledger = TestLedger::default();
+            list.settle(&mut ledger);
+            let end = ledger.end_of(&TestName::from_steps(&suspects[3].operations)).cloned();
+            assert_eq!((runs, list.undecided().len(), end), expected);
         }
     }
 }

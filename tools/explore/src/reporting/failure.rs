@@ -40,6 +40,9 @@ pub struct Failure {
     pub findings: Vec<Finding>,
     /// What the smallest run has to show for it: its reason, or the end of a broken node's log.
     pub evidence: Vec<String>,
+    /// For a finding of a recording, the part of that for a terminal.
+    #[serde(skip)]
+    pub brief: Vec<String>,
     /// How many runs of the search belong to it.
     pub runs: usize,
     /// Their numbers.
@@ -228,6 +231,7 @@ impl Failure {
                 .iter()
                 .fold(smallest.findings.clone(), |all, it| [all, it.smallest.findings.clone()].concat()),
             evidence: smallest.api_finding(symptom).map_or(&smallest.evidence, |it| &it.explanation).clone(),
+            brief: smallest.api_finding(symptom).map(|it| it.brief.clone()).unwrap_or_default(),
             runs: trials.len(),
             trials,
             faults: tally(fault_names(&smallest.case).chain(workload_fault)),

@@ -12,6 +12,7 @@ pub(crate) mod failure;
 pub(crate) mod files;
 mod moves;
 mod page;
+mod recording;
 mod service_map;
 pub(crate) mod summary;
 pub(crate) mod test_command;

@@ -15,6 +15,7 @@ use crate::reporting::failed_runs::{self, FailedRun};
 use crate::reporting::failovers::FailoverSummary;
 use crate::reporting::failure::Failure;
 use crate::reporting::moves::MoveSummary;
+use crate::reporting::recording::RecordingSummary;
 use crate::reporting::test_command::TestCommandSummary;
 use crate::running::TrialRunner;
 use crate::space::BasePlan;
@@ -126,11 +127,8 @@ pub struct ExploreSummary {
     unrepeated_finding: Option<String>,
     #[serde(skip)]
     pub(crate) has_api: bool,
-    /// The steps of a recording that have left wrong rows after an undo, and have had no fresh run with a verdict.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    open_suspects: Vec<String>,
-    #[serde(skip)]
-    cleared_suspects: usize,
+    #[serde(flatten)]
+    recording: RecordingSummary,
     #[serde(skip)]
     has_recording: bool,
     /// Whether a trial of that recording was compared with serial runs.
@@ -219,8 +217,7 @@ impl ExploreSummary {
             reach: Vec::new(),
             unrepeated_finding: unrepeated_finding(plan, folder, trials),
             has_api: plan.has_api,
-            open_suspects: coverage.suspects.undecided(),
-            cleared_suspects: coverage.suspects.cleared(),
+            recording: RecordingSummary::new(plan, coverage),
             has_recording: plan.has_recording,
             has_trials: false,
             failures: Vec::new(),
@@ -234,9 +231,9 @@ impl ExploreSummary {
             self.reach = record.reach_lines();
             self.api = [record.reach_lines(), record.lines()].concat();
             self.has_trials = record.trials > 0;
-            let impossible = record.impossible_pairs.difference(&record.pairs).count();
-            let pairs = runner.plan.api_pairs.len().saturating_sub(impossible);
+            let pairs = runner.plan.api_pairs.len();
             match record.pairs.len().min(pairs) {
+                _ if self.has_recording => self.api.extend(self.recording.lines()),
                 0 => self.api.push("no pair was tested".into()),
                 tested => self.api.push(format!("tested {tested} of {pairs} pairs")),
             }
@@ -267,7 +264,7 @@ impl ExploreSummary {
         match self.failed {
             _ if self.tests.contradiction(self.passed, self.failed).is_some() => 2,
             0 if self.progress.is_some() || !self.stop_reasons.is_empty() || self.failovers.is_missing() => 2,
-            0 if !self.open_suspects.is_empty() || self.unrepeated_finding.is_some() => 2,
+            0 if self.recording.obstacle().is_some() || self.unrepeated_finding.is_some() => 2,
             // Its races need no fault.
             0 if self.has_recording => {
                 if self.have_most_passed() && self.has_trials {
@@ -301,20 +298,22 @@ impl ExploreSummary {
         if let Some(reason) = self.tests.contradiction(self.passed, self.failed) {
             return format!("undecided after {runs}: {reason}");
         }
+        let obstacle = self.recording.obstacle().unwrap_or_default();
         match self.exit_code() {
             1 if self.tests.always_fails => {
                 format!("the command simply fails: it has passed under no schedule, in {runs}")
             }
             0 if !self.excused.is_empty() => format!("no new failure in {runs}"),
             0 => format!("no failure in {runs}"),
-            1 => format!("{} in {} of {runs}", counted(self.failures.len(), "distinct failure"), self.failed),
+            1 => {
+                let gaps = self.recording.gaps().map(|gaps| format!("; {gaps}")).unwrap_or_default();
+                format!("{} in {} of {runs}{gaps}", counted(self.failures.len(), "distinct failure"), self.failed)
+            }
             _ if !self.stop_reasons.is_empty() => "undecided: the plan has no verdict even without faults".into(),
             _ if self.progress.is_some() => format!("{runs} so far"),
             _ if self.unrepeated_finding.is_some() => "undecided: a failure while learning was not repeated".into(),
             _ if self.runs == 0 && self.has_api => "undecided: the search has ended before its first run".into(),
-            _ if !self.open_suspects.is_empty() => {
-                format!("undecided: {} without a fresh run", counted(self.open_suspects.len(), "suspect"))
-            }
+            _ if !obstacle.is_empty() => format!("undecided: {obstacle}"),
             _ if self.has_recording && !self.has_trials => format!("undecided: no trial was compared in {runs}"),
             _ if self.have_most_passed() && self.faults > 0 => format!("undecided: no failover in {runs}"),
             _ if self.have_most_passed() => format!("undecided: no fault had an effect in {runs}"),
@@ -339,12 +338,7 @@ impl ExploreSummary {
         lines.extend(self.api.iter().skip(self.reach.len()).cloned());
         lines.extend(self.fault_lines());
         if self.has_recording {
-            return lines
-                .into_iter()
-                .chain(self.suspect_lines())
-                .chain(self.excused_lines())
-                .chain(self.undecided_lines())
-                .collect();
+            return lines.into_iter().chain(self.excused_lines()).chain(self.undecided_lines()).collect();
         }
         lines.extend(self.moves.line());
         lines.extend(self.failovers.line());
@@ -424,13 +418,6 @@ impl ExploreSummary {
             modules.into_iter().take(MAX_LISTED_MODULES).map(|(name, (count, _))| format!("{count} in `{name}`"));
         lines.extend(listed("functions that ran, where threads can be held", reached));
         lines
-    }
-
-    fn suspect_lines(&self) -> impl Iterator<Item = String> {
-        let cleared = format!("{} did not come again in a fresh run", counted(self.cleared_suspects, "suspect"));
-        let open =
-            listed("suspects without a fresh run, which `--resume` tries first", self.open_suspects.iter().cloned());
-        (self.cleared_suspects > 0).then_some(cleared).into_iter().chain(open)
     }
 
     fn excused_lines(&self) -> impl Iterator<Item = String> {

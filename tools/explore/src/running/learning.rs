@@ -101,8 +101,8 @@ fn learning_case(plan: &BasePlan, seed: u64) -> Case {
     let mut case = Case { seed, ..Case::default() };
     case.settings.insert("api.learn".into(), "true".into());
     case.set_recover_ms(0);
+    case.settings.insert("api.early_pairs".into(), "true".into());
     if !plan.has_recording {
-        case.settings.insert("api.early_pairs".into(), "true".into());
         case.settings.extend(plan.is_traced.then(|| ("virtual.threads".into(), "drawn".into())));
     }
     // The first start of an application may run all its migrations.

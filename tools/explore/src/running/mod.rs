@@ -23,7 +23,7 @@ pub(crate) mod symptoms;
 pub(crate) mod value_size;
 pub(crate) mod warnings;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock};
@@ -94,6 +94,8 @@ pub(crate) struct TrialRunner<'a> {
     /// Of all runs, also those that were interrupted: they may have left objects behind.
     pub api_record: Mutex<ApiRecord>,
     pub status: Mutex<RunStatus>,
+    /// The folder of each worker's latest run.
+    pub run_folders: Mutex<BTreeMap<usize, Folder>>,
     /// The stops of damaged nodes that did not come again without the damage.
     pub excused_stops: Mutex<BTreeSet<String>>,
 }
@@ -133,7 +135,12 @@ impl TrialRunner<'_> {
         let start = Instant::now();
         let mut must_stop = || StopReason::from_flags(self.stop.is_set(), is_cancelled() || start.elapsed() > budget);
         *base::thread::lock(&self.status) = RunStatus::default();
-        let mut on_event = |event: &Event| base::thread::lock(&self.status).update(event);
+        let mut own_status = RunStatus::default();
+        let mut on_event = |event: &Event| {
+            base::thread::lock(&self.status).update(event);
+            own_status.update(event);
+            base::thread::lock(&self.run_folders).extend(own_status.folder.take().map(|folder| (worker, folder)));
+        };
         let variables = [self.memo.variable()];
         let child =
             run::search::follow_child(&variables, file.as_os_str(), &[], &self.runs, &mut must_stop, &mut on_event)?;
@@ -179,8 +186,17 @@ impl TrialRunner<'_> {
             trial.api_findings = record.findings;
             trial.api_hits = record.hits;
             trial.api_suspects = record.suspects;
+            trial.has_cleared_suspect = record.has_cleared_suspect;
         }
         Ok(trial)
+    }
+
+    /// Adds the tests that the current runs have ended so far to the record.
+    pub(crate) fn read_ledgers(&self) {
+        let folders = Vec::from_iter(base::thread::lock(&self.run_folders).values().cloned());
+        for record in folders.iter().filter_map(|folder| folder.read_json::<ApiRecord>(ApiRecord::FILE)) {
+            base::thread::lock(&self.api_record).merge_ledger(&record);
+        }
     }
 
     fn read_outcome(&self, trial: &mut Trial) {

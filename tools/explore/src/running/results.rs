@@ -75,7 +75,7 @@ pub(super) fn read_run(trial: &mut Trial, plan: &BasePlan, folder: &Folder) {
         0 => Outcome::Passed,
         1 => Outcome::Failed(symptoms::texts(&trial.signatures)),
         // The search decides on those itself.
-        _ if lacks_only_confirmation(&results) => Outcome::Passed,
+        _ if has_only_open_tests(&results) => Outcome::Passed,
         _ => Outcome::Undecided(results.reasons.first().cloned().unwrap_or_default()),
     };
     let end = folder.read_json("end.json").unwrap_or_default();
@@ -83,8 +83,10 @@ pub(super) fn read_run(trial: &mut Trial, plan: &BasePlan, folder: &Folder) {
     trial.warnings = warnings::collect(trial, plan, &results, &record, &end, operations);
 }
 
-fn lacks_only_confirmation(results: &RunResults) -> bool {
-    results.reasons.len() == 1 && results.checks.iter().any(|check| check.model == ApiRecord::SUSPECTS_CHECK)
+fn has_only_open_tests(results: &RunResults) -> bool {
+    let is_for_search = |model: &str| [ApiRecord::SUSPECTS_CHECK, ApiRecord::BLOCKED_CHECK].contains(&model);
+    let count = results.checks.iter().filter(|check| is_for_search(&check.model)).count();
+    count > 0 && results.reasons.len() == count
 }
 
 fn read_failures(trial: &mut Trial, results: &RunResults, load_start_ns: u64) {

@@ -29,6 +29,8 @@ pub(super) struct LearningWatch<'a> {
     next_write: Instant,
     has_finding: bool,
     is_ending: bool,
+    has_shown_replay: bool,
+    has_shown_suspect: bool,
 }
 
 impl<'a> LearningWatch<'a> {
@@ -47,6 +49,8 @@ impl<'a> LearningWatch<'a> {
             next_write: start,
             has_finding: false,
             is_ending: false,
+            has_shown_replay: false,
+            has_shown_suspect: false,
         }
     }
 
@@ -61,12 +65,26 @@ impl<'a> LearningWatch<'a> {
             self.has_finding = true;
             emit(ExploreEvent::SeenWhileLearning(&finding.location));
         }
+        self.show_replay(&record, emit);
         if !self.is_ending && self.must_end() {
             self.is_ending = status.folder.is_some_and(|run| run.write(LearningRecord::END_FILE, b"").is_ok());
         }
         self.write_progress();
         emit(ExploreEvent::Learning);
         emit(ExploreEvent::Preparing(&self.describe(status.phase, &record)));
+    }
+
+    /// Once each: what the first replay of a recording has shown, and the suspect that has followed it.
+    pub(super) fn show_replay(&mut self, record: &ApiRecord, emit: &mut dyn FnMut(ExploreEvent<'_>)) {
+        if record.has_working_resources() && !std::mem::replace(&mut self.has_shown_replay, true) {
+            emit(ExploreEvent::Replayed(&record.replay_lines()));
+        }
+        // A resumed search has the suspects of all its runs.
+        let is_new = self.options.resume.is_none() && !self.has_shown_suspect;
+        if is_new && let Some(suspect) = record.suspects.first() {
+            self.has_shown_suspect = true;
+            emit(ExploreEvent::Suspect(&suspect.description));
+        }
     }
 
     fn must_end(&self) -> bool {
@@ -82,6 +100,7 @@ impl<'a> LearningWatch<'a> {
         match phase.as_deref() {
             _ if self.runner.stop.is_set() && plan.is_attached => "stopping, and removing the run's objects".into(),
             None => "starting the system".into(),
+            Some("warm-up") if self.has_shown_replay && plan.has_recording => "sending the first double clicks".into(),
             Some("warm-up") if plan.has_recording => "replaying the recording".into(),
             Some("warm-up") => describe_steps(&record.learning),
             Some("load") if plan.tries_restart() => "restarting the application, to see what survives".into(),

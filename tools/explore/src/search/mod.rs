@@ -115,6 +115,8 @@ pub enum ExploreEvent<'a> {
     Preparing(&'a str),
     /// A pair has shown this bug while the API is being learnt. `Found` follows once a run has repeated it.
     SeenWhileLearning(&'a str),
+    /// A trial of a recording has had this wrong outcome after an undo. `Found` follows if a fresh run confirms it.
+    Suspect(&'a str),
 }
 
 impl<'a> Exploration<'a> {
@@ -166,12 +168,13 @@ impl<'a> Exploration<'a> {
             memo,
             api_record,
             status: Mutex::default(),
+            run_folders: Mutex::default(),
             excused_stops: Mutex::default(),
         };
         let learnt = plan.has_api.then(|| self.learn_api(&runner, &folder, emit)).transpose()?;
         let plan = learnt.as_ref().unwrap_or(&plan);
         let runner = TrialRunner { plan, ..runner };
-        let state = SearchState::load(log, &folder, plan)?;
+        let state = SearchState::load(log, &folder, &runner)?;
         self.search(&runner, state, &folder, emit)
     }
 
@@ -211,7 +214,8 @@ impl<'a> Exploration<'a> {
             )
         })?;
 
-        let state = lock(state);
+        let mut state = lock(state);
+        state.read_api_record(runner);
         let mut summary = state.summary(plan, folder);
         summary.add_api(runner);
         summary.add_plain_run(self.passed_plain_run);
@@ -236,7 +240,7 @@ impl<'a> Exploration<'a> {
             lock(&runner.api_record).left_behind().iter().for_each(|line| emit(ExploreEvent::Warning(line)));
             return Err(error);
         }
-        emit(ExploreEvent::Replayed(&lock(&runner.api_record).replay_lines()));
+        watch.show_replay(&lock(&runner.api_record), emit);
         let file = std::path::absolute(folder.join(ApiRecord::API_FILE))?;
         runner.plan.with_learnt_api(&file, &lock(&runner.api_record))
     }

@@ -50,7 +50,8 @@ pub(super) fn lock_trials(folder: &Path) -> Result<fs::File, RunError> {
 
 impl SearchState {
     /// Reads the trials so far. `log` comes from [`lock_trials`].
-    pub(super) fn load(mut log: fs::File, folder: &Path, plan: &BasePlan) -> Result<SearchState, RunError> {
+    pub(super) fn load(mut log: fs::File, folder: &Path, runner: &TrialRunner<'_>) -> Result<SearchState, RunError> {
+        let plan = runner.plan;
         let lines = fs::read(folder.join(TRIALS_FILE))?;
         // A kill may have cut the last line short.
         if lines.last().is_some_and(|byte| *byte != b'\n') {
@@ -67,6 +68,8 @@ impl SearchState {
             seen: BTreeSet::new(),
             is_resumed: !lines.is_empty(),
         };
+        // A suspect may have had its fresh run before the run that found it has ended.
+        state.read_api_record(runner);
         for mut trial in
             lines.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice::<Trial>(line).ok())
         {
@@ -79,6 +82,13 @@ impl SearchState {
         }
         state.coverage.suspects.reopen();
         Ok(state)
+    }
+
+    /// Takes the ledger and the suspects of all runs. Returns the suspects that are news.
+    pub(super) fn read_api_record(&mut self, runner: &TrialRunner<'_>) -> Vec<String> {
+        let record = base::thread::lock(&runner.api_record);
+        self.coverage.api_ledger.merge(&record.ledger);
+        self.coverage.suspects.add_suspects(&record.suspects)
     }
 
     /// The number of the first trial that is not stored yet.
@@ -141,11 +151,13 @@ impl SearchState {
         if new.is_empty() {
             runner.remove_run(&mut trial);
         }
+        let suspects = self.read_api_record(runner);
         self.scheduler.add(&mut trial, &mut self.coverage, runner.plan);
         let line = serde_json::to_string(&trial).map_err(std::io::Error::from)? + "\n";
         self.log.write_all(&plan::secret::redact_file(Path::new(TRIALS_FILE), line.as_bytes()))?;
         let symptoms = counted.symptoms().filter(|symptom| new.contains(symptom));
-        let mut news = Vec::from_iter(symptoms.cloned().map(News::Symptom));
+        let mut news = Vec::from_iter(suspects.into_iter().map(News::Suspect));
+        news.extend(symptoms.cloned().map(News::Symptom));
         news.extend(trial.warnings.iter().filter(|warning| new.contains(warning)).cloned().map(News::Warning));
         self.trials.push(Trial { outcome: counted.outcome, excused: counted.excused, ..trial });
         Ok(news)

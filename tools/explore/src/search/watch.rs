@@ -24,6 +24,7 @@ pub(super) const WRITE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// What the user should hear of at once.
 pub(super) enum News {
+    Suspect(String),
     Symptom(String),
     Warning(String),
     Shrinking(ShrinkProgress),
@@ -80,7 +81,10 @@ impl<'a> SearchWatch<'a> {
             loop {
                 match received.recv_timeout(PROGRESS_INTERVAL) {
                     Ok(news) => self.report_news(news, deadline),
-                    Err(RecvTimeoutError::Timeout) => self.report_progress(deadline),
+                    Err(RecvTimeoutError::Timeout) => {
+                        self.report_suspects(deadline);
+                        self.report_progress(deadline);
+                    }
                     Err(RecvTimeoutError::Disconnected) => break,
                 }
             }
@@ -99,6 +103,10 @@ impl<'a> SearchWatch<'a> {
                 (self.emit)(ExploreEvent::Found { symptom: &failure.headline, run: &run });
                 (self.emit)(ExploreEvent::Saved(failure));
             }
+            News::Suspect(suspect) => {
+                self.report_progress(deadline);
+                (self.emit)(ExploreEvent::Suspect(&suspect));
+            }
             News::Warning(warning) => {
                 self.report_progress(deadline);
                 (self.emit)(ExploreEvent::Warning(&warning));
@@ -108,6 +116,15 @@ impl<'a> SearchWatch<'a> {
                 self.shrinking = Some(shrinking);
                 self.report_progress(deadline);
             }
+        }
+    }
+
+    /// Those of the runs that still go on.
+    fn report_suspects(&mut self, deadline: Instant) {
+        if self.runner.plan.has_recording {
+            self.runner.read_ledgers();
+            let suspects = lock(self.state).read_api_record(self.runner);
+            suspects.into_iter().for_each(|suspect| self.report_news(News::Suspect(suspect), deadline));
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_workload::RequestPair;
+use api_workload::{RequestPair, TestEnd};
 use base::Rng;
 
 use crate::case::Case;
@@ -56,8 +56,8 @@ impl Strategy for Pairs {
     }
 
     fn is_urgent(&self, context: &DrawContext<'_>) -> bool {
-        let plan = context.plan;
-        self.pair_to_repeat(plan).is_some() || open_pairs(context).iter().any(|(_, pair)| self.is_due(pair, plan))
+        self.pair_to_repeat(context.plan).is_some()
+            || open_pairs(context).iter().any(|(_, pair)| self.is_due(pair, context))
     }
 
     fn count_draw(&mut self, case: &Case) {
@@ -78,32 +78,49 @@ impl Pairs {
         let plan = context.plan;
         let mut open = open_pairs(context);
         open.sort_by_cached_key(|(index, pair)| {
-            let tries = self.tries_of(pair, plan);
+            let tries = self.tries_of(pair, context);
             // A recording has few timings for each pair, so a second try seldom shows more.
             let round = if plan.has_recording { tries } else { 0 };
-            (!self.is_due(pair, plan), round, (index + RETRY_OFFSET) * (1 + tries * (RETRY_FACTOR - 1)))
+            (!self.is_due(pair, context), round, (index + RETRY_OFFSET) * (1 + tries * (RETRY_FACTOR - 1)))
         });
         // A short first run brings the first findings sooner.
-        let count = if self.tries.is_empty() { PAIRS_PER_BOOT } else { usize::MAX }.min(pairs_per_run(plan));
-        open.into_iter().take(count).map(|(_, pair)| pair.operations.clone()).collect()
+        open.truncate(if self.tries.is_empty() { PAIRS_PER_BOOT } else { usize::MAX }.min(pairs_per_run(plan)));
+        if !plan.has_recording {
+            return open.into_iter().map(|(_, pair)| pair.operations.clone()).collect();
+        }
+        // A run sends its pairs in the order of the recording, so the others would keep urgent ones waiting.
+        let round_of = |pair: &RequestPair| (self.is_due(pair, context), self.tries_of(pair, context) == 0);
+        let first_round = open.first().map(|(_, pair)| round_of(pair));
+        open.retain(|(_, pair)| Some(round_of(pair)) == first_round);
+        // A pair that is named twice gets further timings.
+        let named = |pair: &RequestPair| vec![pair.operations.clone(); 1 + self.tries_of(pair, context).min(1)];
+        open.into_iter().flat_map(|(_, pair)| named(pair)).collect()
     }
 
-    fn is_due(&self, pair: &RequestPair, plan: &BasePlan) -> bool {
-        pair.is_urgent && self.tries_of(pair, plan) == 0
+    fn is_due(&self, pair: &RequestPair, context: &DrawContext<'_>) -> bool {
+        pair.is_urgent && self.tries_of(pair, context) == 0
     }
 
-    fn tries_of(&self, pair: &RequestPair, plan: &BasePlan) -> usize {
+    fn tries_of(&self, pair: &RequestPair, DrawContext { plan, coverage, .. }: &DrawContext<'_>) -> usize {
         let while_learning = usize::from(plan.learning.pairs.contains(&pair.operations));
-        while_learning + self.tries.get(&pair.operations).copied().unwrap_or(0)
+        // The run that has ended its test may have been interrupted later.
+        let has_end = plan.has_recording && coverage.api_ledger.end_of(&pair.test()).is_some();
+        while_learning + self.tries.get(&pair.operations).copied().unwrap_or(0).max(has_end.into())
     }
 }
 
-/// The pairs whose group has shown no bug, each with its index.
+/// The possible pairs whose group has shown no bug, each with its index.
 fn open_pairs<'a>(context: &'a DrawContext<'_>) -> Vec<(usize, &'a RequestPair)> {
     let all = &context.plan.api_pairs;
     let failed = all.iter().filter(|pair| context.coverage.failed_pairs.contains(&pair.operations));
     let failed_groups = BTreeSet::from_iter(failed.map(|pair| &pair.group));
-    let mut open = Vec::from_iter(all.iter().enumerate().filter(|(_, pair)| !failed_groups.contains(&pair.group)));
+    let is_open = |pair: &RequestPair| match context.coverage.api_ledger.end_of(&pair.test()) {
+        Some(TestEnd::Impossible) if context.plan.has_recording => false,
+        // No recorded write goes without a race because another has failed.
+        None if context.plan.has_recording && pair.is_urgent => true,
+        _ => !failed_groups.contains(&pair.group),
+    };
+    let mut open = Vec::from_iter(all.iter().enumerate().filter(|(_, pair)| is_open(pair)));
     if open.is_empty() && context.plan.has_recording {
         open.extend(all.iter().enumerate());
     }

@@ -22,7 +22,11 @@ impl Strategy for Suspects {
         let suspect = context.coverage.suspects.next()?;
         let mut case = pairs::without_operations(context, rng);
         case.set_suspect(suspect);
-
         Some(case)
+    }
+
+    fn is_urgent(&self, context: &DrawContext<'_>) -> bool {
+        // A search from a saved failure begins around that.
+        context.plan.saved_case.is_none() && context.coverage.suspects.next().is_some()
     }
 }

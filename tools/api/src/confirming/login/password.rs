@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use openapi::{ApiDescription, has_word};
 
 use super::probes::LoginProbes;
+use crate::abort::Sent;
 use crate::file::LoginMethod;
 use crate::file::template::RequestTemplate;
 use crate::judging::answers::{ApiResponse, admits_failure};
 use crate::proposing::login::requests::{self, UserName};
 use crate::proposing::login::tokens::token_at;
 use crate::proposing::login::{self, answers, csrf, tokens};
-use crate::sending::channel::Sent;
 use crate::sending::client::ApiClient;
 
 /// Applications often lock an account at the fifth wrong password, and Basic needs an attempt too.

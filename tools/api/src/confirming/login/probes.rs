@@ -2,12 +2,12 @@
 
 use openapi::ApiDescription;
 
+use crate::abort::Sent;
 use crate::file::LoginMethod;
 use crate::file::template::RequestTemplate;
 use crate::judging::answers::ApiResponse;
 use crate::proposing::login::answers::login_page;
 use crate::proposing::login::{self, answers, csrf};
-use crate::sending::channel::Sent;
 use crate::sending::client::ApiClient;
 
 /// How many reads are kept if none clearly needs a login.

@@ -12,7 +12,7 @@ use stores::{Row, RowChange};
 
 use super::RowReader;
 use crate::judging::state::without_times;
-use crate::recording::request::is_variable;
+use crate::text::is_variable;
 
 /// A shorter text may be a part of another by chance.
 const MIN_CODE_BYTES: usize = 8;

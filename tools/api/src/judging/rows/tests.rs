@@ -99,16 +99,3 @@ fn ignored_and_reinserted_rows_do_not_count() {
 fn a_masked_or_empty_value_changes_no_row() {
     check(json!([["goods", {"id": 1, "age": 1, "note": null}, {"id": 1, "age": 2, "note": ""}]]), json!([]), &[]);
 }
-
-#[test]
-fn bookkeeping_tables_are_known_by_their_names() {
-    let ignored = "auth_cookie activities web_sessions l10n_cache authtokens app_historicalcase statistics analytics_views failed_jobs \
-        mailqueue outbox adminlog logging audits site_stats";
-    assert_eq!(ignored.split(' ').find(|table| !is_bookkeeping(table)), None);
-    assert_eq!(
-        "backlog dialogs catalog blogs logins statuses states jobs.orders"
-            .split(' ')
-            .find(|table| is_bookkeeping(table)),
-        None
-    );
-}

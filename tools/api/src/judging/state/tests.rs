@@ -113,7 +113,7 @@ fn extra_copies_are_told_from_other_differences() {
 fn a_failed_attempt_excuses_only_its_own_list() {
     let is_excused = |statuses: [&str; 2], field: &str| {
         let payments = statuses.map(|status| json!({ "status": status }));
-        state(json!({ "payments": payments, "balance": 1 })).lists_failed_attempt(&FieldId::new("post", field))
+        state(json!({ "payments": payments, "balance": 1 })).lists_failed_attempt(&FieldId::new(&"post".into(), field))
     };
     assert!(is_excused(["failed", "paid"], "payments"));
     assert!(is_excused(["payment_failed", "paid"], "payments[].status"));

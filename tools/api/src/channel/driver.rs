@@ -1,0 +1,134 @@
+//! The driver for `client.kind = "api"`: sends the request that an operation carries, and answers
+//! with the whole response. It follows no redirect.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::NodeId;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, NIL, Request};
+use http_driver::http::{self, Response};
+use http_driver::http_client::{Exchange, HttpClient};
+use plan::reference::{Section, field};
+use proto::client::{Client, fail_or_info};
+use sut::tls::{self, TlsTrust};
+use sut::{ClientCertificate, ClientTls, Driver, DriverKind, DriverProperties, Servers, TlsSettings};
+
+use super::NAME;
+
+/// The registry entry.
+pub const DRIVER: DriverKind = DriverKind::new(
+    NAME,
+    || vec![SECTION],
+    |client, https| Some(Arc::new(ApiDriver { trust: TlsTrust::from_plan(client, https) })),
+);
+
+const SECTION: Section = Section {
+    path: "client",
+    when: Some(("kind", NAME)),
+    about: "Sends the requests of [the workload `api`](api.md). The plan needs no `[load]`. `timeout` is ten seconds by default.",
+    fields: &[field("kind", "`api`", "required", "the driver"), tls::CA, tls::INSECURE, tls::CERT, tls::KEY, tls::SNI],
+};
+
+struct ApiDriver {
+    trust: Option<TlsTrust>,
+}
+
+impl Driver for ApiDriver {
+    fn client(&self, _group: u32, servers: &Servers<'_>) -> Box<dyn Client> {
+        Box::new(HttpClient::new(
+            servers.hosts.len(),
+            ApiExchange { hosts: servers.hosts.clone(), head: String::new() },
+        ))
+    }
+
+    fn functions(&self) -> Vec<Function> {
+        vec![Function::Visit, Function::Submit]
+    }
+
+    /// One for each request of a pair.
+    fn default_processes(&self, _nodes: usize) -> Option<usize> {
+        Some(2)
+    }
+
+    fn properties(&self) -> DriverProperties {
+        let mut properties = DriverProperties::default();
+        properties.only_workload = Some((NAME, NAME));
+        properties.has_script = true;
+        properties.needs_closed_nodes = true;
+        properties.default_target = Some("any");
+        properties.default_timeout = Some(Duration::from_secs(10));
+        properties
+    }
+
+    fn uses_tls(&self) -> bool {
+        self.trust.is_some()
+    }
+
+    fn as_tls(&self) -> Option<&dyn ClientTls> {
+        Some(self)
+    }
+}
+
+impl ClientTls for ApiDriver {
+    fn settings(&self, servers: &Servers<'_>) -> Option<TlsSettings> {
+        Some(self.trust.as_ref()?.settings_at(servers.site, servers.hosts.clone()))
+    }
+
+    fn certificate(&self, servers: &Servers<'_>) -> Option<ClientCertificate> {
+        self.trust.as_ref()?.certificate(servers.site)
+    }
+}
+
+struct ApiExchange {
+    hosts: Vec<String>,
+    /// The head of the last response.
+    head: String,
+}
+
+impl Exchange for ApiExchange {
+    fn serves(&self, invocation: &Invocation) -> bool {
+        invocation.object == NAME
+    }
+
+    /// It serves no register.
+    fn put_request(&mut self, _node: NodeId, _request: &Request, _buffer: &mut Vec<u8>) {}
+
+    fn put_invocation(&mut self, node: NodeId, invocation: &Invocation, buffer: &mut Vec<u8>) {
+        let text = |name| invocation.body.get(name).and_then(Datum::text).unwrap_or_default();
+        let (method, path) = text("request").split_once(' ').unwrap_or_default();
+        let is_host = |line: &&str| line.to_ascii_lowercase().starts_with("host:");
+        let (hosts, headers): (Vec<&str>, Vec<&str>) = text("headers").split_inclusive('\n').partition(is_host);
+        let host = hosts.first().map_or(self.hosts[node.index()].as_str(), |line| line["host:".len()..].trim());
+        let raw_body = BASE64.decode(text("base64")).unwrap_or_default();
+        let body = if raw_body.is_empty() { text("body").as_bytes() } else { &raw_body };
+        http::put_request(buffer, method, path, host, &headers.concat(), body);
+    }
+
+    fn heed(&mut self, _invocation: &Invocation, response: &[u8]) {
+        self.head = String::from_utf8_lossy(http::final_head(response)).into_owned();
+    }
+
+    fn completion(&self, request: &Request, response: &Response) -> Completion {
+        match response.status {
+            ..400 => Completion::ok(NIL),
+            429 => Completion::fail(response.error_kind()),
+            // That an object is gone is an answer too.
+            400..500 if request.function == Function::Visit => Completion::ok(NIL),
+            400..500 => Completion::fail(ErrorKind::Precondition),
+            _ => fail_or_info(request, response.error_kind()),
+        }
+    }
+
+    fn answer(&mut self, invocation: &Invocation, _before: &mut Vec<Datum>, response: &Response) -> Option<Answer> {
+        let error = if Response::is_good_status(response.status) { String::new() } else { response.excerpt() };
+        let body = Datum::map([
+            ("status", u32::from(response.status).into()),
+            ("head", self.head.as_str().into()),
+            ("body", (*String::from_utf8_lossy(&response.body)).into()),
+            ("error", error.as_str().into()),
+        ]);
+        Some(Answer { completion: self.completion(&invocation.request, response), body })
+    }
+}

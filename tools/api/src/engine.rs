@@ -1,0 +1,290 @@
+//! The trial engine: chooses timings, faults and serial runs, waits, repeats and confirms.
+//!
+//! It knows a system only as a [`Subject`], and leaves each verdict to the judge.
+//!
+//! - `schedule`: how the requests of one execution are sent. `calls`: the calls that it may aim at.
+//! - `timings` and `faults` choose the schedules of a test.
+//! - `confirmation`: gives a wrong outcome time to come right, and compares it with careful serial runs.
+
+pub(crate) mod calls;
+mod confirmation;
+pub(crate) mod faults;
+pub(crate) mod schedule;
+#[cfg(test)]
+mod tests;
+mod timings;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use base::Rng;
+
+use self::calls::AimedFault;
+use self::confirmation::{Decision, Sighting};
+use self::faults::FailureModel;
+use self::schedule::Schedule;
+pub(crate) use self::timings::Thoroughness;
+use crate::abort::Sent;
+use crate::judging::evidence::Evidence;
+use crate::judging::model::{Execution, NEVER, ONCE, Order, SerialModel};
+use crate::judging::state::ApiState;
+use crate::judging::verdict::{Judge, NOT_HIT, Rules, TestKind, Verdict};
+
+/// A call this soon after the response still belongs to the request. Some frameworks commit that late.
+pub(crate) const LINGER: Duration = Duration::from_millis(50);
+
+/// A system, with the one or two requests of a test.
+pub(crate) trait Subject {
+    /// Returns to the state before the requests.
+    async fn prepare(&mut self) -> Sent<Execution>;
+
+    /// Fills in the responses, the calls, and the fault if it has hit.
+    async fn send(&mut self, execution: &mut Execution, schedule: &Schedule) -> Sent<()>;
+
+    /// Sends a request that has failed again, as its client would. Returns whether it has worked.
+    async fn send_again(&mut self, trial: &mut Execution, attempt: usize) -> Sent<bool>;
+
+    /// Reads the state as it is now.
+    async fn observe(&mut self, execution: &mut Execution) -> Sent<()>;
+
+    async fn wait(&mut self, span: Duration) -> Sent<()>;
+
+    /// Reads what the users see. That may change the state, so it comes last.
+    async fn read_pages(&mut self, _execution: &mut Execution) -> Sent<()> {
+        Ok(())
+    }
+
+    /// The execution is not observed again.
+    async fn discard(&mut self, _execution: &Execution) -> Sent<()> {
+        Ok(())
+    }
+}
+
+/// How a subject returns to a state.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Reset {
+    /// Earlier executions keep their objects, and can still be observed.
+    FreshObjects,
+    /// That leaves the caches inside a process as they are, so a violation is only a suspect.
+    Undo,
+    /// Each execution costs a start of the system.
+    NewStart,
+}
+
+/// How much time a subject needs.
+#[derive(Clone)]
+pub(crate) struct Pacing {
+    pub reset: Reset,
+    /// The wait before the first look at a state.
+    pub lag: Duration,
+    /// The waits between the further looks at a wrong state.
+    pub waits: Vec<Duration>,
+    /// Those before each further try of a failed request. A lock or a circuit breaker may refuse it for a while.
+    pub retry_waits: [Duration; 3],
+}
+
+/// An illegal outcome.
+pub(crate) struct Violation {
+    pub schedule: Schedule,
+    pub evidence: Evidence,
+    /// How long it has stayed wrong; `None` if it was not confirmed, because it is like a known one.
+    pub waited: Option<Duration>,
+}
+
+/// What a test has shown so far. It also holds if the test is given up.
+#[derive(Default)]
+pub(crate) struct TestReport {
+    /// How many trials have had a verdict.
+    pub judged: usize,
+    pub violations: Vec<Violation>,
+    /// What was wrong in the trials that were legal when they were sent again.
+    pub cleared: Vec<Evidence>,
+    /// Why trials have had no verdict.
+    pub undecided: BTreeSet<&'static str>,
+    /// The faults that have hit, each with the index of its request.
+    pub hits: Vec<(usize, AimedFault)>,
+    /// The fields that have differed in one of many equal serial runs.
+    pub random_fields: BTreeSet<String>,
+    /// The statuses of each race that has left a legal state.
+    pub legal_statuses: BTreeSet<Vec<u16>>,
+}
+
+type KnownBugs = Box<dyn Fn(&Evidence) -> bool + Send + Sync>;
+
+/// Runs one test.
+pub(crate) struct Engine<S> {
+    pub subject: S,
+    /// The serial runs that were read at once.
+    pub model: SerialModel,
+    pub report: TestReport,
+    /// Whether an illegal outcome shows a bug that an earlier test has shown.
+    pub is_known: KnownBugs,
+    rules: Rules,
+    pacing: Pacing,
+    /// The wrong states of races that have come right in time.
+    repaired: Vec<ApiState>,
+    /// Whether a trial was wrong only where the requests have no effect.
+    has_seen_indirect: bool,
+}
+
+impl<S: Subject> Engine<S> {
+    pub fn new(subject: S, rules: Rules, pacing: Pacing, masks: &BTreeSet<String>) -> Engine<S> {
+        Engine {
+            subject,
+            model: SerialModel::with_masks(masks),
+            report: TestReport::default(),
+            is_known: Box::new(|_| false),
+            rules,
+            pacing,
+            repaired: Vec::new(),
+            has_seen_indirect: false,
+        }
+    }
+
+    /// Runs each order until the model has `count` runs of it.
+    pub async fn run_in_turn(&mut self, orders: &[Order], count: usize) -> Sent<()> {
+        for order in orders {
+            while self.model.runs_of(order).count() < count {
+                let run = self.serial_run(order, Duration::ZERO, self.pacing.lag).await?;
+                self.subject.discard(&run).await?;
+                self.model.add(run);
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends the two requests at once, with several timings.
+    pub async fn test_race(&mut self, thoroughness: Thoroughness, rng: &mut Rng) -> Sent<()> {
+        // An undo destroys a trial, so the noise must be known before. A start costs more than a needless wait.
+        let count = if self.pacing.reset == Reset::Undo { 2 } else { 1 };
+        self.run_in_turn(&self.rules.kind.whole_orders(), count).await?;
+        let timings = timings::draw(&self.model, self.pacing.reset, thoroughness, rng);
+        self.try_all(timings.into_iter().map(Schedule::AtOnce).collect()).await
+    }
+
+    /// Sends the request with a fault at each of its calls.
+    pub async fn test_faults(&mut self, allowed: &FailureModel, rng: &mut Rng) -> Sent<()> {
+        self.run_in_turn(&[ONCE.into()], 2).await?;
+        let faults = faults::draw(&self.model, allowed, rng)?;
+        if !faults.is_empty() && !self.model.runs[0].state.is_of_rows() {
+            self.run_in_turn(&[NEVER.into()], 1).await?;
+        }
+        self.try_all(faults.into_iter().map(|fault| Schedule::WithFault { fault, retries: false }).collect()).await
+    }
+
+    /// Sends the trial of a suspect, with as few serial runs as decide it. Returns whether it was legal.
+    pub async fn test_suspect(&mut self, schedule: &Schedule) -> Sent<bool> {
+        let hits = self.report.hits.len();
+        let is_legal = self.try_schedule(schedule.clone(), Sighting::OfSuspect).await?;
+        // Without its hold, it was another trial.
+        Ok(is_legal && (schedule.fault().is_none() || self.report.hits.len() > hits))
+    }
+
+    /// Whether a serial run of one of these orders has left the trial's state.
+    pub fn has_state_of(&self, trial: &Execution, orders: &[Order]) -> bool {
+        self.judge(&self.model).has_state_of(trial, orders)
+    }
+
+    async fn try_all(&mut self, schedules: Vec<Schedule>) -> Sent<()> {
+        for schedule in schedules {
+            self.try_schedule(schedule, Sighting::First).await?;
+            // A suspect may yet be cleared, so it must not keep the others from their turn.
+            if !self.report.violations.is_empty() && self.pacing.reset != Reset::Undo {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether the trial was legal.
+    async fn try_schedule(&mut self, mut schedule: Schedule, mut sighting: Sighting) -> Sent<bool> {
+        let mut unrepeated = None;
+        loop {
+            let trial = self.send_trial(&mut schedule).await?;
+            let decision = self.decide(trial.clone(), sighting).await?;
+            if !matches!(decision, Decision::Illegal { .. }) {
+                self.subject.discard(&trial).await?;
+            }
+            match decision {
+                Decision::MustRetry => schedule.set_retries(),
+                Decision::SendAgain(evidence) => {
+                    unrepeated = Some(*evidence);
+                    sighting = Sighting::Second;
+                }
+                Decision::Legal => {
+                    self.report.judged += 1;
+                    self.report.cleared.extend(unrepeated);
+                    self.report.legal_statuses.insert(trial.responses.iter().map(|it| it.meaning).collect());
+                    return Ok(true);
+                }
+                Decision::Undecided(why) => {
+                    self.report.undecided.insert(why);
+                    self.report.cleared.extend(unrepeated);
+                    return Ok(false);
+                }
+                Decision::Illegal { evidence, waited } => {
+                    self.report.judged += 1;
+                    self.report.violations.push(Violation { schedule, evidence: *evidence, waited });
+                    return Ok(false);
+                }
+            }
+        }
+    }
+
+    /// If the request turns out to need a retry, the schedule gets one.
+    async fn send_trial(&mut self, schedule: &mut Schedule) -> Sent<Execution> {
+        let mut trial = self.subject.prepare().await?;
+        self.subject.send(&mut trial, schedule).await?;
+        if trial.fault.is_some() {
+            self.report.hits.extend(schedule.fault().map(|(index, fault)| (index, fault.clone())));
+        }
+        if matches!(self.judge(&SerialModel::default()).verdict(&trial), Verdict::Undecided(NOT_HIT)) {
+            return Ok(trial);
+        }
+        self.look(&mut trial, self.pacing.lag).await?;
+        if self.rules.kind == TestKind::Fault && matches!(self.verdict(&trial), Verdict::MustRetry) {
+            schedule.set_retries();
+        }
+        if matches!(schedule, Schedule::WithFault { retries: true, .. }) {
+            self.retry(&mut trial).await?;
+        }
+        Ok(trial)
+    }
+
+    async fn retry(&mut self, trial: &mut Execution) -> Sent<()> {
+        for (attempt, wait) in self.pacing.retry_waits.into_iter().enumerate() {
+            self.subject.wait(wait).await?;
+            let has_worked = self.subject.send_again(trial, attempt).await?;
+            self.look(trial, self.pacing.lag).await?;
+            if has_worked || self.has_state_of(trial, &[ONCE.into()]) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn serial_run(&mut self, order: &Order, pause: Duration, wait: Duration) -> Sent<Execution> {
+        let mut run = self.subject.prepare().await?;
+        self.send_in_turn(&mut run, order, pause, wait).await?;
+        Ok(run)
+    }
+
+    async fn send_in_turn(&mut self, run: &mut Execution, order: &Order, pause: Duration, wait: Duration) -> Sent<()> {
+        self.subject.send(run, &Schedule::InTurn { order: order.clone(), pause }).await?;
+        run.pause = pause;
+        self.look(run, wait).await
+    }
+
+    async fn look(&mut self, execution: &mut Execution, wait: Duration) -> Sent<()> {
+        self.subject.wait(wait).await?;
+        self.subject.observe(execution).await
+    }
+
+    fn judge<'a>(&'a self, serial: &'a SerialModel) -> Judge<'a> {
+        Judge { rules: &self.rules, serial, quick: &self.model }
+    }
+
+    fn verdict(&self, trial: &Execution) -> Verdict {
+        self.judge(&self.model).verdict(trial)
+    }
+}

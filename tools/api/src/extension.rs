@@ -1,0 +1,33 @@
+//! The registry entry of the section `[api]`.
+
+use runner::{Extension, TextKind};
+
+use crate::channel::NAME;
+use crate::record;
+use crate::script;
+use crate::settings::{ApiSettings, CALLS_SECTION, SECTION};
+
+/// The registry entry.
+pub const EXTENSION: Extension = {
+    let mut extension = Extension::new(NAME, |input| match ApiSettings::from_plan(input) {
+        Some(settings) => Box::new(settings),
+        None => Box::new(()),
+    });
+    extension.sections = &[SECTION, CALLS_SECTION];
+    extension.takes_secrets = true;
+    extension.text_kind = |keys| match keys {
+        ["openapi" | "file"] => Some(TextKind::Attached),
+        ["har"] => Some(TextKind::File),
+        ["token_command"] => Some(TextKind::Command),
+        _ => None,
+    };
+    extension.script = Some(|settings, input| Some(script::start(settings.get::<ApiSettings>()?.clone(), input)));
+    extension.hook = Some(|input| {
+        let settings = input.settings.get::<ApiSettings>()?;
+        let may_aim = settings.has_services && (settings.names_operations() || settings.tests_while_learning);
+        let needs_hook = may_aim || !settings.restarts.is_empty() || settings.token_command.is_some();
+        (needs_hook || settings.has_recording() || settings.is_virtual).then(|| settings.hook.start())
+    });
+    extension.review = Some(|_, folder| Ok(record::review(folder)));
+    extension
+};

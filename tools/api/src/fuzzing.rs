@@ -1,0 +1,27 @@
+//! Gives a fuzzer the parsers of recordings and of their responses.
+
+use base::Time;
+
+use crate::engine::schedule::FirstTrial;
+use crate::file::recording::RecordingFile;
+use crate::judging::pages;
+use crate::recording::browsers::Browsers;
+use crate::recording::mismatch;
+use crate::recording::source::Recording;
+
+/// Reads a text as an API file, as a trial, and as a HAR file whose steps each get the next one's response.
+#[doc(hidden)]
+pub fn replay_offline(text: &str) {
+    drop(RecordingFile::parse("api.toml", text).map(|file| file.to_toml()));
+    drop(FirstTrial::from_json(text));
+    let recording = Recording::from_exchanges(Vec::from_iter(import::read_recording(text)));
+    let mut browsers = Browsers::new(&recording);
+    for (index, (step, next)) in recording.steps.iter().zip(recording.steps.iter().cycle().skip(1)).enumerate() {
+        assert_eq!(step.request.with_values(&mut |_, _| None), step.request);
+        browsers.fill(step, None, Time::ZERO);
+        browsers.learn(index, step, &next.response);
+        pages::has_same_outcome(&next.response, &step.response);
+        pages::reading("", &step.response);
+        mismatch::describe(&next.response, &step.response);
+    }
+}

@@ -1,0 +1,97 @@
+//! The first replay of a recording. It undoes nothing, and watches what each step does.
+
+use runner::calls::CallRecord;
+use stores::{KeyChange, Mark, RowChange};
+
+use super::replay::{Replay, StepOutcome};
+use crate::abort::Sent;
+use crate::engine::LINGER;
+use crate::file::recording::{StepId, StepRole};
+use crate::judging::bookkeeping::is_named_like_bookkeeping;
+
+pub(super) struct WatchedReplay {
+    /// What the system does without any request.
+    pub idle: Activity,
+    pub steps: Vec<WatchedStep>,
+}
+
+#[derive(Default)]
+pub(super) struct Activity {
+    /// The changed rows, once the workers have had their time.
+    pub changes: Vec<RowChange>,
+    pub key_changes: Vec<KeyChange>,
+    /// Of a step, only those until its response.
+    pub calls: Vec<CallRecord>,
+    pub outside_hosts: Vec<String>,
+}
+
+pub(super) struct WatchedStep {
+    pub outcome: StepOutcome,
+    pub activity: Activity,
+    /// The changed rows right after the response, and a tenth of `api.settle` later.
+    pub early_changes: [Vec<RowChange>; 2],
+}
+
+/// Fills in which steps the replay needs, and for what.
+pub(super) async fn watch(replay: &mut Replay) -> Sent<WatchedReplay> {
+    let (mark, start) = (replay.mark().await?, replay.channel.now());
+    replay.channel.sleep(replay.settle).await?;
+    let calls = replay.calls.since(start).await?.unwrap_or_default();
+    let idle = activity(replay, mark.as_ref(), calls, None).await?;
+    replay.file.steps.clear();
+    let mut steps = Vec::new();
+    for index in 0..replay.recording.steps.len() {
+        let mut step = watch_step(replay, index).await?;
+        step.activity.outside_hosts.retain(|host| !idle.outside_hosts.contains(host) || !step.outcome.is_as_recorded);
+        steps.push(step);
+    }
+    replay.set_position(steps.len());
+    Ok(WatchedReplay { idle, steps })
+}
+
+async fn watch_step(replay: &mut Replay, index: usize) -> Sent<WatchedStep> {
+    let mark = replay.mark().await?;
+    replay.pause_before(index).await?;
+    // An old token is renewed only if its login is known.
+    replay.file.step_mut(index).needs = Vec::from_iter(replay.fill(StepId::first(index)).sources);
+    let outcome = replay.send(StepId::first(index)).await?;
+    let calls = replay.calls.since(outcome.response.sent).await?.unwrap_or_default();
+    replay.channel.sleep(LINGER).await?;
+    let at_once = replay.changes(mark.as_ref()).await?;
+    let is_read = replay.recording.steps[index].is_read;
+    let mut soon = at_once.clone();
+    let mut known_changes = Some(at_once.clone());
+    if !is_read || at_once.iter().any(|change| !is_named_like_bookkeeping(&change.table)) {
+        replay.channel.sleep(replay.settle / 10).await?;
+        soon = replay.changes(mark.as_ref()).await?;
+        replay.channel.sleep(replay.settle * 9 / 10).await?;
+        known_changes = None;
+    }
+    let activity = activity(replay, mark.as_ref(), calls, known_changes).await?;
+    if !is_read || !activity.changes.is_empty() || outcome.has_new_cookies {
+        replay.file.step_mut(index).role = StepRole::Setup;
+    }
+    replay.file.step_mut(index).needs = Vec::from_iter(outcome.sent.sources.iter().copied());
+    outcome.sent.sources.iter().for_each(|source| replay.file.step_mut(*source).role = StepRole::Setup);
+    Ok(WatchedStep { outcome, activity, early_changes: [at_once, soon] })
+}
+
+async fn activity(
+    replay: &mut Replay,
+    since: Option<&Mark>,
+    calls: Vec<CallRecord>,
+    known_changes: Option<Vec<RowChange>>,
+) -> Sent<Activity> {
+    let changes = match known_changes {
+        Some(changes) => changes,
+        None => replay.changes(since).await?,
+    };
+    let key_changes = replay.key_changes(since).await?;
+    Ok(Activity { changes, key_changes, calls, outside_hosts: replay.sandbox.take_outside_hosts().await? })
+}
+
+/// Whether the name of a call has that of a table.
+pub(super) fn names_table(call: &CallRecord, table: &str) -> bool {
+    let bare_name = table.rsplit('.').next().unwrap_or_default();
+    call.name.split([' ', ',', '(', ')', '.']).any(|word| word == bare_name)
+}
