@@ -56,6 +56,9 @@ static long size_and_links(int fd) {
   return fstat(fd, &file) < 0 ? -1 : S_ISREG(file.st_mode) ? file.st_size * 10 + file.st_nlink : 0;
 }
 
+// All eventfds, timerfds and signalfds of a machine have one inode, so other programs would meet their locks.
+static int lock_file(int fd, int operation) { return size_and_links(fd) > 0 ? flock(fd, LOCK_NB | operation) : 0; }
+
 static long select_one(int fd) {
   fd_set sets[3];
   for (int set = 0; set < 3; set++) { FD_ZERO(&sets[set]); if (below(2)) FD_SET(fd, &sets[set]); }
@@ -83,7 +86,7 @@ static void file_call(int fd) {
   case 7: SHOW(below(2) ? unlink(name) : rmdir(name)); break;
   case 8: SHOW(below(2) ? mkdir(name, 0700) : link(name, other)); break;
   case 9: SHOW(size_and_links(fd)); break;
-  case 10: SHOW(flock(fd, LOCK_NB | (below(2) ? LOCK_EX : LOCK_UN))); break;
+  case 10: SHOW(lock_file(fd, below(2) ? LOCK_EX : LOCK_UN)); break;
   case 11: SHOW(keep(dup(fd))); break;
   case 12: SHOW(truncate(name, offset)); break;
   }
