@@ -62,7 +62,9 @@ impl<'a> FreshObjects<'a> {
 
     /// Sends each request exactly once, whatever its response is.
     async fn send_trial(&mut self, trial: &mut Execution, schedule: &Schedule) -> Sent<()> {
-        let (tag, linger, calls) = (self.app.objects.tag(trial.set), self.linger(), self.app.calls.clone());
+        let tag = self.app.objects.tag(trial.set);
+        let linger = self.linger();
+        let calls = self.app.calls.clone();
         let (operations, requests) = (&self.experiment.operations, &self.sets[&trial.set].requests);
         let starts = schedule.starts();
         let request = |index: usize| (operations[index].name.as_str(), &requests[index].request, starts[index]);

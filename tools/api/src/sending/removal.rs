@@ -88,9 +88,13 @@ async fn try_remove(app: &mut TestedApp, set: SetId, resource: &ApiResource, obj
         }
     }
     let Some(response) = delete(app, set, resource, object, etag).await? else { return Ok(false) };
-    let Some(read) = read.filter(|_| app.client.settings.is_attached && response.is_success()) else {
-        return Ok(response.is_success() || response.is_missing(""));
-    };
+    if !response.is_success() {
+        return Ok(response.is_missing(""));
+    }
+    if !app.client.settings.is_attached {
+        return Ok(true);
+    }
+    let Some(read) = read else { return Ok(true) };
     // A cache or a queue may take a moment.
     for wait in [0, 1, 10].map(|tenths| ACCEPTED_WAIT.min(app.client.settings.settle) * tenths / 10) {
         app.channel.sleep(wait).await?;

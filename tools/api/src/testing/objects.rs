@@ -105,7 +105,9 @@ async fn test_race(session: &mut ApiSession, experiment: &Experiment, is_repeat:
     let operations = &experiment.operations;
     let rules = race_rules(&session.app.api, experiment);
     let whole_orders = rules.kind.whole_orders();
-    let (api, masks, own) = (session.app.api.clone(), session.app.masks(), experiment.clone());
+    let masks = session.app.masks();
+    let api = session.app.api.clone();
+    let own = experiment.clone();
     let known = BTreeSet::from_iter(session.record.findings.iter().map(|finding| finding.location.clone()));
     let subject = FreshObjects::new(&mut session.app, experiment, session.recovery_timeout);
     let mut engine = Engine::new(subject, rules, pacing(session.settings.settle), &masks);

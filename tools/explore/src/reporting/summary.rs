@@ -144,6 +144,12 @@ fn faults_by_kind(plan: &BasePlan, trials: &[Trial]) -> BTreeMap<String, usize> 
     plan.kinds.iter().map(|kind| (kind.to_string(), 0)).chain(tally(drawn.chain(of_workload))).collect()
 }
 
+/// For each executable and library: how many of its functions have run, and how many it has.
+fn function_counts(coverage: &Coverage) -> BTreeMap<String, (usize, usize)> {
+    let modules = coverage.functions.modules.iter();
+    modules.map(|(name, (all, reached))| (name.clone(), (reached.len(), *all))).collect()
+}
+
 fn unrepeated_finding(plan: &BasePlan, folder: &Path, trials: &[Trial]) -> Option<String> {
     let (run, finding) = plan.learning.finding.as_ref()?;
     let mut later = trials.iter().filter(|trial| trial.has_verdict()).flat_map(|trial| &trial.api_findings);
@@ -189,12 +195,7 @@ impl ExploreSummary {
             faults: faults_by_kind.values().sum(),
             faults_by_kind,
             aimed_runs: (aimed.clone().filter(|has_hit| *has_hit).count(), aimed.count()),
-            functions: coverage
-                .functions
-                .modules
-                .iter()
-                .map(|(name, (all, reached))| (name.clone(), (reached.len(), *all)))
-                .collect(),
+            functions: function_counts(coverage),
             runs_by_strategy: tally(trials.iter().skip(1).map(|trial| trial.case.strategy.kind().description.into())),
             corpus: coverage.corpus.entries().len(),
             services: coverage.services.tested_parts(plan),
