@@ -214,6 +214,14 @@ impl Trial {
         !matches!(self.outcome, Outcome::Undecided(_) | Outcome::Error(_))
     }
 
+    /// Why it has no verdict.
+    pub(crate) fn undecided_reason(&self) -> Option<&str> {
+        match &self.outcome {
+            Outcome::Undecided(reason) | Outcome::Error(reason) => Some(reason.lines().next().unwrap_or_default()),
+            Outcome::Passed | Outcome::Failed(_) | Outcome::Excused => None,
+        }
+    }
+
     /// Adds the time of a further run that it has needed.
     pub(crate) fn add_seconds(&mut self, part: CostPart, seconds: f64) {
         self.seconds += seconds;

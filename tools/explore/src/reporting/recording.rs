@@ -8,6 +8,7 @@ use serde::Serialize;
 use crate::coverage::Coverage;
 use crate::reporting::summary::{counted, listed};
 use crate::space::BasePlan;
+use crate::trial::Trial;
 
 const MAX_LISTED: usize = 8;
 const NO_TURN: &str = "it has had no turn. Search for longer, or go on with `--resume`";
@@ -32,7 +33,7 @@ pub(crate) struct RecordingSummary {
 }
 
 impl RecordingSummary {
-    pub(crate) fn new(plan: &BasePlan, coverage: &Coverage) -> RecordingSummary {
+    pub(crate) fn new(plan: &BasePlan, trials: &[Trial], coverage: &Coverage) -> RecordingSummary {
         if !plan.has_recording {
             return RecordingSummary::default();
         }
@@ -44,6 +45,7 @@ impl RecordingSummary {
         }
         let mut ledger = coverage.api_ledger.clone();
         coverage.suspects.settle(&mut ledger);
+        trials.iter().for_each(|trial| block_unfinished_tests(trial, &mut ledger));
         let races = Vec::from_iter(plan.api_pairs.iter().map(|pair| pair.test()));
         let faults = Vec::from_iter(plan.api_writes.iter().cloned().map(TestName::Faults));
         let mut count_lines = vec![count_line(&ledger, &races, "pairs")];
@@ -101,6 +103,19 @@ impl RecordingSummary {
 
     fn unaccepted(&self) -> impl Iterator<Item = &UntestedWrite> {
         self.untested_writes.iter().filter(|write| !write.is_accepted)
+    }
+}
+
+/// A test whose run has broken off has had its turn, and may itself have broken the system.
+fn block_unfinished_tests(trial: &Trial, ledger: &mut TestLedger) {
+    let Some(why) = trial.undecided_reason() else { return };
+    let with_faults = trial.case.broken_operations().into_iter().map(|name| vec![name]);
+    for steps in trial.case.pairs().into_iter().chain(with_faults) {
+        let test = TestName::from_steps(&steps);
+        if ledger.end_of(&test).is_none() {
+            let reason = format!("its run has had no verdict: {why}");
+            ledger.add(&test, TestEnd::Blocked { step: steps[0].clone(), reason });
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use api_workload::ApiRecord;
+use api_workload::{ApiFinding, ApiRecord};
 use run_index::SearchProgress;
 use runner::folder::short_path;
 use serde::Serialize;
@@ -125,6 +125,9 @@ pub struct ExploreSummary {
     /// The bug that a pair has shown while learning, unless a trial has shown it too.
     #[serde(skip_serializing_if = "Option::is_none")]
     unrepeated_finding: Option<String>,
+    /// What only runs without a verdict have tried or shown, so that the search cannot pass.
+    #[serde(skip)]
+    lost_result: Option<String>,
     #[serde(skip)]
     pub(crate) has_api: bool,
     #[serde(flatten)]
@@ -152,9 +155,24 @@ fn function_counts(coverage: &Coverage) -> BTreeMap<String, (usize, usize)> {
 
 fn unrepeated_finding(plan: &BasePlan, folder: &Path, trials: &[Trial]) -> Option<String> {
     let (run, finding) = plan.learning.finding.as_ref()?;
-    let mut later = trials.iter().filter(|trial| trial.has_verdict()).flat_map(|trial| &trial.api_findings);
-    let is_repeated = later.any(|it| it.location == finding.location || it.operations == finding.operations);
-    (!is_repeated).then(|| format!("{}; see {}/runs/{run}", finding.location, short_path(folder)))
+    (!is_repeated(finding, trials)).then(|| format!("{}; see {}/runs/{run}", finding.location, short_path(folder)))
+}
+
+/// Whether a run with a verdict has it.
+fn is_repeated(finding: &ApiFinding, trials: &[Trial]) -> bool {
+    let mut all = trials.iter().filter(|trial| trial.has_verdict()).flat_map(|trial| &trial.api_findings);
+    all.any(|it| it.location == finding.location || it.operations == finding.operations)
+}
+
+fn lost_result(trials: &[Trial]) -> Option<String> {
+    let mut findings = trials.iter().flat_map(|trial| &trial.api_findings);
+    if let Some(finding) = findings.find(|finding| !is_repeated(finding, trials)) {
+        return Some(format!("a run without a verdict has shown that {}", finding.location));
+    }
+    let has_faults = |trial: &&Trial| !trial.case.faults.is_empty() || !trial.case.broken_operations().is_empty();
+    let with_faults = trials.iter().filter(has_faults).filter(|trial| trial.dropped_size.is_none());
+    let reasons: Vec<&str> = with_faults.map(Trial::undecided_reason).collect::<Option<_>>()?;
+    Some(format!("no run with faults has had a verdict: {}", reasons.first()?))
 }
 
 impl ExploreSummary {
@@ -217,8 +235,9 @@ impl ExploreSummary {
             api: Vec::new(),
             reach: Vec::new(),
             unrepeated_finding: unrepeated_finding(plan, folder, trials),
+            lost_result: lost_result(trials),
             has_api: plan.has_api,
-            recording: RecordingSummary::new(plan, coverage),
+            recording: RecordingSummary::new(plan, trials, coverage),
             has_recording: plan.has_recording,
             has_trials: false,
             failures: Vec::new(),
@@ -265,7 +284,7 @@ impl ExploreSummary {
         match self.failed {
             _ if self.tests.contradiction(self.passed, self.failed).is_some() => 2,
             0 if self.progress.is_some() || !self.stop_reasons.is_empty() || self.failovers.is_missing() => 2,
-            0 if self.recording.obstacle().is_some() || self.unrepeated_finding.is_some() => 2,
+            0 if self.obstacle().is_some() || self.unrepeated_finding.is_some() => 2,
             // Its races need no fault.
             0 if self.has_recording => {
                 if self.have_most_passed() && self.has_trials {
@@ -278,6 +297,12 @@ impl ExploreSummary {
             0 => 2,
             _ => 1,
         }
+    }
+
+    /// Why the search cannot pass, even if most runs have.
+    fn obstacle(&self) -> Option<String> {
+        let lost_result = if self.have_most_passed() { self.lost_result.clone() } else { None };
+        lost_result.or_else(|| self.recording.obstacle())
     }
 
     fn have_most_passed(&self) -> bool {
@@ -299,7 +324,7 @@ impl ExploreSummary {
         if let Some(reason) = self.tests.contradiction(self.passed, self.failed) {
             return format!("undecided after {runs}: {reason}");
         }
-        let obstacle = self.recording.obstacle().unwrap_or_default();
+        let obstacle = self.obstacle().unwrap_or_default();
         match self.exit_code() {
             1 if self.tests.always_fails => {
                 format!("the command simply fails: it has passed under no schedule, in {runs}")
@@ -518,6 +543,30 @@ mod tests {
         };
         let trials = [passed.clone(), passed, known];
         assert_eq!([exit_code(&trials[..2]), exit_code(&trials)], [2, 0]);
+    }
+
+    #[test]
+    fn what_only_a_broken_run_has_tried_or_shown_keeps_a_search_from_passing() {
+        let passed = Trial::new(Case::default(), Outcome::Passed);
+        let mut plan = services("explore.faults = []");
+        let headline = |plan: &BasePlan, broken: &Trial| {
+            let trials = [passed.clone(), passed.clone(), broken.clone()];
+            ExploreSummary::new(plan, Path::new("."), &trials, &Coverage::default(), &[]).headline()
+        };
+        let broken = Trial::new(Case::default(), Outcome::Error("it was killed".into()));
+        assert_eq!(headline(&plan, &broken), "no failure in 3 runs");
+
+        let mut with_faults = broken.clone();
+        with_faults.case.set_broken_operations(&["buy".into()]);
+        assert_eq!(headline(&plan, &with_faults), "undecided: no run with faults has had a verdict: it was killed");
+
+        let with_finding = Trial { api_findings: vec![Default::default()], ..broken.clone() };
+        assert!(headline(&plan, &with_finding).starts_with("undecided: a run without a verdict has shown"));
+
+        plan.has_recording = true;
+        let mut with_pair = broken;
+        with_pair.case.set_pairs(&[vec!["1 POST /buy".into(); 2]]);
+        assert!(headline(&plan, &with_pair).contains("`POST /buy` was not tested: its run has had no verdict"));
     }
 
     #[test]
