@@ -7,6 +7,7 @@
 //! - `creations` finds what can be created, `lookups` where that is read, and `resources` how it is deleted.
 //! - `answers`: finds out what a refusal and a missing object look like.
 //! - `operations` keeps the updates and actions that have `effects`; `versions` adds their preconditions.
+//! - `stored_effects`: the tables and keys of an effect that no read shows.
 //! - `links`: which resource a field refers to, if its name does not say it.
 //! - `guard`: stops at a write that has changed what was there.
 //! - `progress`: saves and tests what is learnt so far.
@@ -25,6 +26,7 @@ mod outcomes;
 pub(crate) mod progress;
 mod resources;
 pub(crate) mod source;
+mod stored_effects;
 mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};

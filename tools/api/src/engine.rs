@@ -5,11 +5,13 @@
 //! - `schedule`: how the requests of one execution are sent. `calls`: the calls that it may aim at.
 //! - `timings` and `faults` choose the schedules of a test.
 //! - `confirmation`: gives a wrong outcome time to come right, and compares it with careful serial runs.
+//! - `shared_start`: lets the serial runs of a suspect share the start of its trial.
 
 pub(crate) mod calls;
 mod confirmation;
 pub(crate) mod faults;
 pub(crate) mod schedule;
+mod shared_start;
 #[cfg(test)]
 mod tests;
 mod timings;
@@ -53,6 +55,13 @@ pub(crate) trait Subject {
     async fn read_pages(&mut self, _execution: &mut Execution) -> Sent<()> {
         Ok(())
     }
+
+    /// From now on, an undo takes the place of each new start. Returns false if nothing can be undone.
+    fn begin_shared_start(&mut self) -> bool {
+        false
+    }
+
+    fn end_shared_start(&mut self) {}
 
     /// The execution is not observed again.
     async fn discard(&mut self, _execution: &Execution) -> Sent<()> {
@@ -201,7 +210,7 @@ impl<S: Subject> Engine<S> {
         let mut unrepeated = None;
         loop {
             let trial = self.send_trial(&mut schedule).await?;
-            let decision = self.decide(trial.clone(), sighting).await?;
+            let decision = self.decide(trial.clone(), &schedule, sighting).await?;
             if !matches!(decision, Decision::Illegal { .. }) {
                 self.subject.discard(&trial).await?;
             }

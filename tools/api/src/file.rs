@@ -153,6 +153,8 @@ pub(crate) struct ApiOperation {
     pub reads: Vec<RequestTemplate>,
     /// The tables whose rows show its effect.
     pub tables: Vec<String>,
+    /// The same for the keys of Redis, like `likes:<post>`.
+    pub keys: Vec<String>,
     /// The fields that it changes when it is sent alone.
     pub changes: Vec<String>,
     /// Why it did not work.

@@ -6,8 +6,7 @@
 //! - `subject`: one or two steps as the subject of the trial engine. `pages`: what their users then see.
 //!
 //! An undo leaves the caches inside a process as they are. So a wrong state after an undo is only a
-//! *suspect*. It becomes a finding in a fresh run without any undo, where the trial and each serial
-//! run have a start of their own.
+//! *suspect*. It becomes a finding in a fresh run, where no undo comes before the trial.
 
 mod compared;
 pub(crate) mod learning;

@@ -2,6 +2,7 @@
 
 use openapi::paths::singular;
 use openapi::{is_id, words};
+use runner::calls::CallRecord;
 
 /// `order` for `orders`, `order_id` and `shop_order`.
 pub(crate) fn noun(name: &str) -> String {
@@ -55,4 +56,10 @@ pub(crate) fn excerpt(text: &str) -> String {
 pub(crate) fn identifiers(call: &str) -> Vec<String> {
     let words = call.split(|it: char| !it.is_alphanumeric() && it != '_');
     words.filter(|word| word.contains(char::is_lowercase)).map(String::from).collect()
+}
+
+/// Whether the name of a call has that of a table.
+pub(crate) fn names_table(call: &CallRecord, table: &str) -> bool {
+    let bare_name = table.rsplit('.').next().unwrap_or_default();
+    call.name.split([' ', ',', '(', ')', '.']).any(|word| word == bare_name)
 }

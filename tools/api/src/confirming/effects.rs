@@ -1,5 +1,6 @@
 //! Sends one operation alone to fresh objects, and sees what it changes.
 
+use super::stored_effects;
 use super::versions::IF_MATCH;
 use crate::abort::{Sent, attempt};
 use crate::file::template::{ETAG, LOGIN_ID, RequestTemplate};
@@ -13,7 +14,6 @@ use crate::proposing::obstacles::NO_CHANGE;
 use crate::proposing::repairs::Refusal;
 use crate::sending::TestedApp;
 use crate::sending::objects::{self, ACCEPTED_WAIT, PRECONDITION_REQUIRED};
-use crate::sending::rows;
 
 const MAX_CHANGES: usize = 8;
 
@@ -61,7 +61,7 @@ pub(super) async fn try_alone(
     }
 }
 
-/// Looks in further reads, and then in the rows of the database. The operation keeps those that change.
+/// Looks in further reads, and then in the stores. The operation keeps those that change.
 pub(super) async fn find_hidden_effect(
     app: &mut TestedApp,
     operation: &mut ApiOperation,
@@ -70,11 +70,14 @@ pub(super) async fn find_hidden_effect(
     let views = Vec::from_iter(reads.iter().map(StateView::plain));
     let changed = attempt(changed_views(app, operation, views).await)?.unwrap_or_default();
     if changed.is_empty() {
-        let tables = attempt(rows::tables(app).await)?.unwrap_or_default();
-        let views = Vec::from_iter(tables.iter().map(|table| StateView::rows(table)));
+        let views = attempt(stored_effects::written_views(app, operation).await)?.unwrap_or_default();
+        let views = Vec::from_iter(views.into_iter().map(StateView::of_store));
         let changed = attempt(changed_views(app, operation, views).await)?.unwrap_or_default();
-        operation.tables = changed.into_iter().filter_map(|view| view.table).collect();
-        if operation.tables.is_empty() {
+        let subjects =
+            |kind| changed.iter().filter(|it| it.name.kind == kind).map(|it| it.name.subject.clone()).collect();
+        operation.tables = subjects(ViewKind::OwnRows);
+        operation.keys = subjects(ViewKind::Keys);
+        if changed.is_empty() {
             return Ok(false);
         }
     }

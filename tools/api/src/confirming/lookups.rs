@@ -193,7 +193,7 @@ impl<'e> ObjectSearch<'_, 'e> {
     async fn find_rows(&mut self, app: &mut TestedApp) -> Sent<Vec<Value>> {
         let may_be_action = !self.resource.create.resource_names().is_empty() && self.creation.unread_item.is_none();
         let mut found = Vec::new();
-        if may_be_action || self.samples[0].1.marker.is_none() || rows::tables(app).await?.is_empty() {
+        if may_be_action || self.samples[0].1.marker.is_none() || !rows::watch(app).await? {
             return Ok(found);
         }
         for sample in &mut self.samples {

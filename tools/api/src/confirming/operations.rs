@@ -220,7 +220,13 @@ pub(super) async fn retry_with_preconditions(app: &mut TestedApp, learner: &mut 
     for dropped in Vec::from_iter(app.api.operations.iter().filter(is_dropped_action).cloned()) {
         for first in Vec::from_iter(operations::preconditions(&app.api, &dropped).into_iter().cloned()) {
             let reads = if dropped.reads.is_empty() { first.reads } else { dropped.reads.clone() };
-            let variant = ApiOperation { before: vec![first.name], reads, tables: first.tables, ..dropped.clone() };
+            let variant = ApiOperation {
+                before: vec![first.name],
+                reads,
+                tables: first.tables,
+                keys: first.keys,
+                ..dropped.clone()
+            };
             let operation = effects::verified(app, variant).await?;
             let may_be_global = learner.map.policy.is_disposable() && !is_below_object(&operation.request);
             if operation.dropped.is_some()

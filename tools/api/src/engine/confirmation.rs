@@ -47,15 +47,15 @@ pub(super) enum Decision {
 
 /// The trials that are still wrong, while they get their time.
 #[derive(Default)]
-struct Watch {
-    trials: Vec<Execution>,
+pub(super) struct Watch {
+    pub trials: Vec<Execution>,
     /// The serial runs that wait beside them.
     beside: Vec<Execution>,
     waited: Duration,
     /// How long they went on changing.
-    changing: Duration,
+    pub changing: Duration,
     /// The fields that count reads, or time.
-    unsteady: BTreeSet<String>,
+    pub unsteady: BTreeSet<String>,
 }
 
 impl Decision {
@@ -79,14 +79,19 @@ impl<S: Subject> Engine<S> {
             self.shows_by_chance(&evidence).await?;
         }
         let watch = self.watch_side_by_side(trials, &[ONCE.into()]).await?;
-        if let Decision::Illegal { evidence, waited } = self.compare_with_care(watch, Sighting::First).await? {
+        if let Decision::Illegal { evidence, waited } = self.compare_with_care(&watch, Sighting::First).await? {
             let schedule = Schedule::InTurn { order: ONCE.into(), pause: Duration::ZERO };
             self.report.violations.push(Violation { schedule, evidence: *evidence, waited });
         }
         Ok(())
     }
 
-    pub(super) async fn decide(&mut self, mut trial: Execution, sighting: Sighting) -> Sent<Decision> {
+    pub(super) async fn decide(
+        &mut self,
+        mut trial: Execution,
+        schedule: &Schedule,
+        sighting: Sighting,
+    ) -> Sent<Decision> {
         match self.verdict(&trial) {
             Verdict::Illegal(_) | Verdict::Needs(_) if self.was_repaired(&trial) => return Ok(Decision::Legal),
             // A fresh run decides on it, should it clear the known one.
@@ -104,7 +109,10 @@ impl<S: Subject> Engine<S> {
             trial = watched.clone();
         }
         if sighting == Sighting::OfSuspect {
-            return self.compare_with_care(watch, sighting).await;
+            return match self.decide_in_same_start(&watch, schedule).await? {
+                Some(decision) => Ok(decision),
+                None => self.compare_with_care(&watch, sighting).await,
+            };
         }
         let evidence = match self.verdict_with_repeats(&trial).await? {
             Verdict::Illegal(evidence) if !self.is_like_known(&evidence) => evidence,
@@ -119,7 +127,7 @@ impl<S: Subject> Engine<S> {
             }
             watch = self.watch_side_by_side(vec![trial], &orders_of(&evidence)).await?;
         }
-        self.compare_with_care(watch, sighting).await
+        self.compare_with_care(&watch, sighting).await
     }
 
     fn was_repaired(&self, trial: &Execution) -> bool {
@@ -270,21 +278,21 @@ impl<S: Subject> Engine<S> {
     }
 
     /// Adds serial runs until one is like the first trial, or none is left that could be.
-    async fn compare_with_care(&mut self, watch: Watch, sighting: Sighting) -> Sent<Decision> {
+    pub(super) async fn compare_with_care(&mut self, watch: &Watch, sighting: Sighting) -> Sent<Decision> {
         let Some(trial) = watch.trials.first() else { return Ok(Decision::Legal) };
-        let mut serial = self.model_beside(&watch);
+        let mut serial = self.model_beside(watch);
         loop {
             let verdict = self.judge(&serial).verdict(trial);
             let next = match &verdict {
                 Verdict::Needs(order) => Some((order.clone(), Duration::ZERO)),
-                Verdict::Illegal(evidence) => self.next_careful_run(evidence, &watch, sighting),
+                Verdict::Illegal(evidence) => self.next_careful_run(evidence, watch, sighting),
                 _ => None,
             };
             let Some((order, pause)) = next else { return Ok(Decision::new(verdict, Some(watch.waited))) };
             let mut run = self.serial_run(&order, pause, watch.changing).await?;
             self.subject.read_pages(&mut run).await?;
             // What differs between equal runs before and after the trial has drifted, such as an age in seconds.
-            for earlier in self.quick_runs_like(&run, &watch) {
+            for earlier in self.quick_runs_like(&run, watch) {
                 serial.masks.extend(earlier.state.unstable_fields(&run.state));
             }
             serial.add(run);
@@ -296,7 +304,7 @@ impl<S: Subject> Engine<S> {
         self.model.runs_of(&run.order).take(usize::from(is_comparable))
     }
 
-    /// Each order gets a slow run and a repeat. For a suspect each costs a start, and it has had both
+    /// Each order gets a slow run and a repeat. For a suspect each may cost a start, and it has had both
     /// already. So it gets them only for its workers, and for values that may be random in each start.
     fn next_careful_run(&self, evidence: &Evidence, watch: &Watch, sighting: Sighting) -> Option<(Order, Duration)> {
         let (trial, serial) = evidence.executions()?;

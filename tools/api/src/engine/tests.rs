@@ -18,8 +18,8 @@ const RESETS: [Reset; 3] = [Reset::FreshObjects, Reset::Undo, Reset::NewStart];
 const ORDERS: usize = 0;
 const NOTES: usize = 1;
 
-/// One handler gets faults, and two a race. Returns what is wrong.
-fn test(application: &Application, knowledge: Knowledge, reset: Reset, rng: &mut Rng) -> BTreeSet<String> {
+/// One handler gets faults, and two a race.
+fn engine(application: &Application, knowledge: Knowledge, reset: Reset) -> Engine<InMemory<'_>> {
     let kind = match &application.handlers[..] {
         [_] => TestKind::Fault,
         [one, other] if one == other => TestKind::Twice,
@@ -34,7 +34,25 @@ fn test(application: &Application, knowledge: Knowledge, reset: Reset, rng: &mut
         ..Rules::default()
     };
     let pacing = Pacing { reset, lag: LINGER, waits: vec![Duration::from_secs(5)], retry_waits: [Duration::ZERO; 3] };
-    let mut engine = Engine::new(InMemory::new(application), rules, pacing, &BTreeSet::new());
+    Engine::new(InMemory::new(application), rules, pacing, &BTreeSet::new())
+}
+
+fn complete<T>(work: impl Future<Output = Sent<T>>) -> T {
+    let Poll::Ready(result) = pin!(work).poll(&mut Context::from_waker(Waker::noop())) else { panic!("it waits") };
+    result.unwrap()
+}
+
+/// Sends a trial in a fresh run. Returns whether it is illegal, and how many starts that took.
+fn confirm(application: &Application, knowledge: Knowledge, schedule: &Schedule) -> (bool, usize) {
+    let mut engine = engine(application, knowledge, Reset::NewStart);
+    complete(engine.test_suspect(schedule));
+    (!engine.report.violations.is_empty(), engine.subject.starts)
+}
+
+/// Returns what is wrong.
+fn test(application: &Application, knowledge: Knowledge, reset: Reset, rng: &mut Rng) -> BTreeSet<String> {
+    let mut engine = engine(application, knowledge, reset);
+    let kind = engine.rules.kind;
     let work = async {
         if kind == TestKind::Fault {
             engine.test_faults(&FailureModel { effects: FailureModel::EFFECTS.into(), nodes: None }, rng).await
@@ -42,8 +60,11 @@ fn test(application: &Application, knowledge: Knowledge, reset: Reset, rng: &mut
             engine.test_race(Thoroughness { is_symmetric: kind == TestKind::Twice, is_repeat: true }, rng).await
         }
     };
-    let result = pin!(work).poll(&mut Context::from_waker(Waker::noop()));
-    assert!(matches!(result, Poll::Ready(Ok(()))) && engine.report.judged > 0, "{application:?}");
+    complete(work);
+    assert!(engine.report.judged > 0, "{application:?}");
+    for Violation { schedule, .. } in &engine.report.violations {
+        assert_eq!(confirm(application, knowledge, schedule), (true, 1), "{schedule:?} in {application:?}");
+    }
     engine.report.violations.iter().flat_map(|violation| violation.evidence.wrong_parts()).collect()
 }
 
@@ -67,6 +88,7 @@ fn draw_application(rng: &mut Rng, handlers: usize) -> Application {
             handlers: (0..handlers).map(|_| draw_handler(rng)).collect(),
             swallows_errors: rng.chance(0.2),
             hands_out_tokens: handlers == 2 && rng.chance(0.3),
+            caches_stock: false,
         };
         if rng.chance(0.3) {
             application.handlers = vec![application.handlers[0].clone(); handlers];
@@ -107,6 +129,20 @@ fn races_agree_with_brute_force() {
 #[test]
 fn faults_agree_with_brute_force() {
     compare_with_brute_force(1);
+}
+
+#[test]
+fn what_a_process_remembers_changes_no_verdict_of_a_fresh_run() {
+    let knowledge = Knowledge { shown_tables: [true; 2], may_stay_refused: true };
+    let together = Schedule::AtOnce(schedule::PairTiming { starts: [Duration::ZERO; 2], delayed: None });
+    let mut with_new_starts = 0;
+    for seed in 0..400 {
+        let plain = draw_application(&mut Seed(seed).rng(), 2);
+        let (is_illegal, starts) = confirm(&Application { caches_stock: true, ..plain.clone() }, knowledge, &together);
+        assert_eq!(is_illegal, confirm(&plain, knowledge, &together).0, "{plain:?}");
+        with_new_starts += usize::from(starts > 1);
+    }
+    assert!(with_new_starts > 50, "{with_new_starts}");
 }
 
 #[test]

@@ -124,6 +124,7 @@ impl ApiFile {
             before,
             kind: table.choice("kind", &OperationKind::NAMES).unwrap_or(resource.kind_of(&request)),
             tables: table.get("tables").unwrap_or_default(),
+            keys: table.unexpanded().get("keys").unwrap_or_default(),
             reads: self.read_reads(table),
             changes: table.get("changes").unwrap_or_default(),
             dropped: table.unexpanded().get("dropped"),

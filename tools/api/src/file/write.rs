@@ -72,6 +72,7 @@ impl ApiFile {
             out.list("before", &operation.before);
             out.reads(&operation.reads);
             out.list("tables", &operation.tables);
+            out.list("keys", &operation.keys);
             out.list("changes", &operation.changes);
             out.text("dropped", operation.dropped.as_deref().unwrap_or_default());
         }

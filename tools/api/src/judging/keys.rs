@@ -2,10 +2,12 @@
 //!
 //! Only keys of data count. A key that expires is a cache, a session or a limit.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 use stores::KeyChange;
 
-use super::observation::{Reading, redacted};
+use super::observation::{Observation, Reading, redacted};
 use super::state::without_times;
 use super::view::ViewKind;
 
@@ -35,6 +37,33 @@ pub(crate) fn readings(patterns: &[String], changes: &[KeyChange], clock: Option
     patterns.iter().map(reading).filter(|reading| !reading.found.is_empty()).collect()
 }
 
+/// The values of the keys that name a fresh object of a trial, by patterns like `likes:<post>`. Two objects may
+/// have the same id, so one key may have several patterns.
+pub(crate) fn of_trial(changes: &[KeyChange], trial: &Observation) -> BTreeMap<String, Vec<Value>> {
+    let mut all: BTreeMap<String, Vec<Value>> = BTreeMap::new();
+    for change in changes.iter().filter(|change| !change.expires) {
+        let Some(value) = &change.value else { continue };
+        for pattern in own_patterns(&change.key, trial) {
+            let value = redacted(&change.key, &comparable(value.clone(), trial.clock));
+            all.entry(pattern).or_default().push(json!({ "value": value }));
+        }
+    }
+    all
+}
+
+fn own_patterns(key: &str, trial: &Observation) -> Vec<String> {
+    let mut all = Vec::new();
+    for object in trial.objects.iter().filter(|object| !object.id.is_empty()) {
+        for (start, id) in key.match_indices(&object.id) {
+            let (before, after) = (&key[..start], &key[start + id.len()..]);
+            if !before.ends_with(char::is_alphanumeric) && !after.starts_with(char::is_alphanumeric) {
+                all.push(format!("{before}<{}>{after}", object.label));
+            }
+        }
+    }
+    all
+}
+
 fn comparable(value: Value, clock: Option<i64>) -> Value {
     let json = value.as_str().filter(|text| text.starts_with(['{', '['])).and_then(|it| serde_json::from_str(it).ok());
     match json.unwrap_or(value) {
@@ -47,6 +76,13 @@ fn comparable(value: Value, clock: Option<i64>) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_key_belongs_to_the_object_whose_whole_id_it_has() {
+        let trial = serde_json::from_value(json!({"objects": [{"label": "post", "id": "7"}]})).unwrap();
+        assert_eq!(own_patterns("post:7:likes", &trial), ["post:<post>:likes"]);
+        assert_eq!(own_patterns("post:17:likes", &trial), [""; 0]);
+    }
 
     #[test]
     fn a_question_mark_stands_for_an_id() {

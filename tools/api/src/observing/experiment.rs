@@ -35,7 +35,7 @@ impl Experiment {
     /// For faults that the journal of the database may not survive.
     pub fn without_rows(api: &ApiFile, operation: &ApiOperation) -> Experiment {
         let mut experiment = Experiment::new(api, std::slice::from_ref(operation));
-        experiment.views.retain(|view| view.table.is_none());
+        experiment.views.retain(|view| !view.is_of_store());
         experiment
     }
 

@@ -25,17 +25,16 @@ pub(crate) struct StateView {
     pub of_results: bool,
     /// Whether the response is a list, of which only their entries count.
     pub is_entry: bool,
-    /// With it, the view has no request, and shows the trial's rows in this table.
-    pub table: Option<String>,
 }
 
 impl StateView {
-    pub fn rows(table: &str) -> StateView {
-        StateView {
-            name: ViewKind::OwnRows.of(table),
-            table: Some(table.into()),
-            ..StateView::plain(&RequestTemplate::default())
-        }
+    /// One without a request, which shows the trial's rows in a table or its keys of a pattern.
+    pub fn of_store(name: View) -> StateView {
+        StateView { name, ..StateView::plain(&RequestTemplate::default()) }
+    }
+
+    pub fn is_of_store(&self) -> bool {
+        matches!(self.name.kind, ViewKind::OwnRows | ViewKind::Keys)
     }
 
     pub fn plain(request: &RequestTemplate) -> StateView {
@@ -45,7 +44,6 @@ impl StateView {
             resource: String::new(),
             of_results: false,
             is_entry: false,
-            table: None,
         }
     }
 
@@ -89,7 +87,9 @@ pub(crate) fn for_operations(api: &ApiFile, operations: &[ApiOperation]) -> Vec<
             _ => {}
         }
         views.extend(operation.reads.iter().map(StateView::plain));
-        views.extend(resource.tables.iter().chain(&operation.tables).map(|table| StateView::rows(table)));
+        let tables = resource.tables.iter().chain(&operation.tables).map(|table| ViewKind::OwnRows.of(table));
+        let keys = operation.keys.iter().map(|pattern| ViewKind::Keys.of(pattern));
+        views.extend(tables.chain(keys).map(StateView::of_store));
     }
     let mut names = std::collections::BTreeSet::new();
     views.retain(|view| names.insert(view.name.clone()));
@@ -98,7 +98,7 @@ pub(crate) fn for_operations(api: &ApiFile, operations: &[ApiOperation]) -> Vec<
 
 /// Creates the objects of a trial that will be observed with these views.
 pub(crate) async fn prepare(app: &mut TestedApp, operations: &[ApiOperation], views: &[StateView]) -> Sent<SetId> {
-    let needed = Vec::from_iter(views.iter().filter_map(|view| view.table.as_ref()));
+    let needed = Vec::from_iter(views.iter().filter(|view| view.is_of_store()).map(|view| &view.name));
     if !needed.is_empty() {
         rows::require(app, &needed).await?;
     }
@@ -108,14 +108,13 @@ pub(crate) async fn prepare(app: &mut TestedApp, operations: &[ApiOperation], vi
 pub(crate) async fn observe(app: &mut TestedApp, set: SetId, views: &[StateView]) -> Sent<ApiState> {
     objects::find_listed_keys(app, set).await?;
     let mut observation = app.objects.observation(&app.api, set);
-    let has_rows = views.iter().any(|view| view.table.is_some());
+    let has_rows = views.iter().any(StateView::is_of_store);
     let mut rows = if has_rows { rows::of_trial(app, &observation).await? } else { Default::default() };
     for view in views {
-        let reading = match &view.table {
-            Some(table) => {
-                Some(Reading { view: view.name.clone(), error: None, found: rows.remove(table).unwrap_or_default() })
-            }
-            None => read_view(app, set, view, &mut observation).await?,
+        let reading = if view.is_of_store() {
+            Some(Reading { view: view.name.clone(), error: None, found: rows.remove(&view.name).unwrap_or_default() })
+        } else {
+            read_view(app, set, view, &mut observation).await?
         };
         observation.readings.extend(reading);
     }

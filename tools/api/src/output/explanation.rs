@@ -142,9 +142,10 @@ fn requests(experiment: &Experiment, trial: &Execution) -> Vec<String> {
 
 fn describe_field(experiment: &Experiment, id: &FieldId) -> String {
     let view = experiment.views.iter().find(|view| view.name == id.view);
-    let read = match view.and_then(|view| view.table.as_ref()) {
-        Some(table) => format!("the table {table}"),
-        None => view.map(|view| view.request.endpoint()).unwrap_or_default(),
+    let read = match id.view.kind {
+        ViewKind::OwnRows => format!("the table {}", id.view.subject),
+        ViewKind::Keys => format!("the key {} in Redis", id.view.subject),
+        _ => view.map(|view| view.request.endpoint()).unwrap_or_default(),
     };
     if id.field.starts_with('(') { read } else { format!("`{}` in {read}", id.field) }
 }

@@ -37,7 +37,7 @@ pub(super) fn can_compare(field: &FieldId, evidence: &StateEvidence) -> bool {
 /// The script sees no rows, looks up no key in a list, and knows a read beside a write by its `GET`.
 pub(super) fn can_send(api: &ApiFile, experiment: &Experiment) -> bool {
     let is_plain =
-        |view: &StateView| view.table.is_none() && !api.resource(&view.resource).is_some_and(|it| it.has_listed_key());
+        |view: &StateView| !view.is_of_store() && !api.resource(&view.resource).is_some_and(|it| it.has_listed_key());
     let reads_by_post = |it: &ApiOperation| it.kind == OperationKind::Read && it.request.method != "GET";
     experiment.views.iter().all(is_plain) && !experiment.operations.iter().any(reads_by_post)
 }

@@ -60,6 +60,14 @@ impl RowTable<'_> {
         cells.filter(|(column, _)| !self.masks.contains(&FieldId::new(self.view, column).name())).collect()
     }
 
+    /// Whether it has a value in one execution that it lacks in another, however many rows they have.
+    fn has_other_values(&self, column: &str) -> bool {
+        let tables = self.executions.iter().map(|(_, execution)| execution.state.found(self.view));
+        let values = |rows: &[Value]| BTreeSet::from_iter(rows.iter().map(|row| row[column].to_string()));
+        let is_masked = self.masks.contains(&FieldId::new(self.view, column).name());
+        !is_masked && BTreeSet::from_iter(tables.filter(|rows| !rows.is_empty()).map(values)).len() > 1
+    }
+
     /// The telling columns first, then what was sent, then the references, and last what says little.
     fn text(&self, row: &Value) -> String {
         let mut cells = Vec::from_iter(row.as_object().into_iter().flatten().filter(|(column, _)| *column != KEY));
@@ -67,12 +75,13 @@ impl RowTable<'_> {
         let others = self.executions.iter().flat_map(|(_, execution)| execution.state.found(self.view));
         let columns = BTreeSet::from_iter(others.filter_map(Value::as_object).flat_map(|other| other.keys()));
         if self.view.kind == ViewKind::New {
-            let is_lacking =
-                |column: &&String| row.get(column).is_none() && self.telling_columns.contains(&column.as_str());
+            let is_telling = |column: &str| self.telling_columns.contains(&column) || self.has_other_values(column);
+            let is_lacking = |column: &&String| row.get(column).is_none() && is_telling(column);
             cells.extend(columns.into_iter().filter(is_lacking).map(|column| (column, &empty)));
         }
-        cells.sort_by_key(|(column, value)| {
-            let is_telling = self.telling_columns.iter().any(|it| it.contains(*column));
+        cells.sort_by_cached_key(|(column, value)| {
+            let is_telling =
+                self.telling_columns.iter().any(|it| it.contains(*column)) || self.has_other_values(column);
             let says_little =
                 matches!(value.as_str(), Some("<time>" | "<secret>")) || value.is_boolean() || **value == 0;
             (!is_telling, says_little, !self.sent.contains(&plain_text(value)), !openapi::is_id(column))
@@ -86,4 +95,38 @@ impl RowTable<'_> {
 
 pub(super) fn short(value: &str) -> String {
     draw::shorten(&excerpt(value), MAX_VALUE_CHARACTERS)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_differing_column_is_shown_also_if_the_numbers_of_rows_differ() {
+        let row = |quantity: u32| json!({"a": 1, "b": 1, "c": 1, "d": 1, "quantity": quantity});
+        let execution = |rows: Value| {
+            let state = json!({"is_of_rows": true, "readings": [{"view": "new lines", "found": rows}]});
+            serde_json::from_value::<Execution>(json!({ "state": state })).unwrap()
+        };
+        let trial = execution(json!([row(2), row(2)]));
+        let mut whole = row(4);
+        whole["order_id"] = 7.into();
+        let serial = execution(json!([whole]));
+        let table = RowTable {
+            view: &"new lines".into(),
+            executions: &[("at once".into(), &trial), ("in turn".into(), &serial)],
+            masks: &BTreeSet::new(),
+            telling_columns: Vec::new(),
+            sent: &BTreeSet::new(),
+        };
+        assert_eq!(
+            table.lines()[2..],
+            [
+                "    order_id = <empty>, quantity = 2, a = 1, b = 1, …",
+                "  in turn: order_id = 7, quantity = 4, a = 1, b = 1, …"
+            ]
+        );
+    }
 }

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use calls::{CallKind, CallProtocol};
-use runner::calls::CallRecord;
 use stores::RowChange;
 
 use super::replay::Replay;
-use super::watching::{Activity, WatchedReplay, WatchedStep, names_table};
+use super::watching::{Activity, WatchedReplay, WatchedStep};
 use crate::file::template::{plain_text, scalar_fields};
 use crate::judging::bookkeeping::{TableUse, is_bookkeeping, is_named_like_bookkeeping};
 use crate::judging::keys;
+use crate::text::names_table;
 
 /// A shorter value may be in a row by chance.
 const MIN_CREDENTIAL_BYTES: usize = 12;
@@ -79,7 +79,7 @@ impl Behaviour<'_> {
             self.steps(StepKind::Write).any(|step| changes(&step.activity, pattern))
                 && !others.chain([&self.watched.idle]).any(|activity| changes(activity, pattern))
         };
-        let calls = self.watched.steps.iter().flat_map(|step| self.own_calls(step));
+        let calls = self.watched.steps.iter().flat_map(|step| self.watched.own_calls(step));
         let reads = calls.filter(|call| call.protocol == CallProtocol::Redis && call.kind == CallKind::Read);
         let patterns = BTreeSet::from_iter(reads.filter_map(|call| call.name.split(' ').nth(1)));
         patterns.into_iter().filter(is_data).map(String::from).collect()
@@ -89,18 +89,16 @@ impl Behaviour<'_> {
         self.watched.steps.iter().zip(&self.kinds).filter(move |(_, it)| **it == kind).map(|(step, _)| step)
     }
 
-    /// Without those of a poller.
-    fn own_calls<'s>(&'s self, step: &'s WatchedStep) -> impl Iterator<Item = &'s CallRecord> {
-        step.activity.calls.iter().filter(|call| self.watched.idle.calls.iter().all(|idle| idle.name != call.name))
-    }
-
     fn use_of(&self, table: &str) -> TableUse {
         let is_writer =
             |step: &&WatchedStep| has_table(&step.early_changes[0], table) || has_table(&step.activity.changes, table);
         let writes = Vec::from_iter(self.steps(StepKind::Write).filter(is_writer));
         let updates = |step: &&WatchedStep| rows_of(&step.early_changes[0], table).any(|it| it.before.is_some());
         let reads_first = |step: &&WatchedStep| {
-            self.own_calls(step).find(|call| names_table(call, table)).is_some_and(|call| call.kind == CallKind::Read)
+            self.watched
+                .own_calls(step)
+                .find(|call| names_table(call, table))
+                .is_some_and(|call| call.kind == CallKind::Read)
         };
         let changes_later =
             |step: &&WatchedStep| !rows_of(&step.early_changes[0], table).eq(rows_of(&step.activity.changes, table));

@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use calls::{CallKind, CallProtocol};
 use import::RecordedExchange;
+use runner::calls::CallRecord;
 
 use super::compared::{Behaviour, StepKind};
 use super::replay::Replay;
-use super::watching::{self, WatchedReplay, WatchedStep, names_table};
+use super::watching::{self, WatchedReplay, WatchedStep};
 use crate::abort::Sent;
 use crate::file::recording::StepRole;
 use crate::judging::answers::ApiResponse;
@@ -19,14 +21,14 @@ use crate::record::ledger::TestLedger;
 use crate::record::replay_summary::ReplaySummary;
 use crate::recording::mismatch::ReplayMismatch;
 use crate::recording::second_user;
-use crate::text::{is_variable, path_shape};
+use crate::text::{is_variable, names_table, path_shape};
 
 /// Fills in the steps of the replay's file. Unless `keeps_ignored`, it also chooses what is compared. The
 /// ledger gets the writes that cannot be tested.
 pub(crate) async fn learn(replay: &mut Replay, keeps_ignored: bool, ledger: &mut TestLedger) -> Sent<ReplaySummary> {
-    let watched = watching::watch(replay).await?;
-    choose_compared(replay, &watched, keeps_ignored);
-    let watched = &watched.steps;
+    let whole = watching::watch(replay).await?;
+    choose_compared(replay, &whole, keeps_ignored);
+    let watched = &whole.steps;
     // A database that no write changes is not the state, unless the writes were refused.
     let is_refused =
         |index: usize| !replay.recording.steps[index].is_read && mismatch(replay, watched, index).is_some();
@@ -47,6 +49,7 @@ pub(crate) async fn learn(replay: &mut Replay, keeps_ignored: bool, ledger: &mut
     assign_roles(replay, watched);
     assign_partners(replay, watched);
     leave_out(replay, watched, ledger);
+    leave_out_unseen_writes(replay, &whole, ledger);
     Ok(summary(replay, watched))
 }
 
@@ -226,6 +229,36 @@ fn leave_out(replay: &Replay, watched: &[WatchedStep], ledger: &mut TestLedger) 
     }
 }
 
+/// Those that change no row, but may write to a service whose state is not compared, such as MongoDB.
+fn leave_out_unseen_writes(replay: &Replay, watched: &WatchedReplay, ledger: &mut TestLedger) {
+    let all_calls = watched.steps.iter().flat_map(|step| &step.activity.calls);
+    // A service that calls others is a part of the application.
+    let known = BTreeSet::from_iter(all_calls.map(|call| &call.from).chain(replay.stores.services()));
+    let may_write = |call: &&CallRecord| {
+        let is_write = call.protocol == CallProtocol::Turns || call.kind == CallKind::Write;
+        is_write && !known.contains(&call.to)
+    };
+    for (index, (step, recorded)) in watched.steps.iter().zip(&replay.recording.steps).enumerate() {
+        if is_without_effect(replay, index)
+            && step.activity.changes.is_empty()
+            && let Some(CallRecord { to, .. }) = watched.own_calls(step).find(may_write)
+        {
+            let reason = format!(
+                "it changes no rows, and calls `{to}`, whose state is not compared. With `undo = false` in the API \
+                 file, the recorded pages are"
+            );
+            ledger.leave_out(&recorded.name, &reason);
+        }
+    }
+}
+
+/// Whether a step looks like a write, is no login, and changes nothing that is compared.
+fn is_without_effect(replay: &Replay, index: usize) -> bool {
+    let step = &replay.recording.steps[index];
+    let looks_like_write = !step.is_read && step.response.status < 400;
+    looks_like_write && replay.file.step(index).role == StepRole::Setup && !step.has_password && !step.is_logout()
+}
+
 /// A host on the internet is somebody else's.
 fn is_write_to_project(exchange: &RecordedExchange, own_host: &str) -> bool {
     let host_of = |origin: &str| url::Url::parse(origin).ok()?.host().map(|host| host.to_owned());
@@ -254,10 +287,7 @@ fn summary(replay: &Replay, watched: &[WatchedStep]) -> ReplaySummary {
     let writes = Vec::from_iter((0..watched.len()).filter(is_write));
     let failing = Vec::from_iter(writes.iter().copied().filter(|index| file.step(*index).role == StepRole::Failing));
     let explain = |&index: &usize| Some(explained_mismatch(replay, watched, index)?.lines(recording));
-    let is_without_effect = |index: &&usize| {
-        let step = &recording.steps[**index];
-        file.step(**index).role == StepRole::Setup && !step.has_password && !step.is_logout()
-    };
+    let without_effect = writes.iter().filter(|index| is_without_effect(replay, **index));
     let mut outside_hosts = BTreeMap::new();
     for (step, recorded) in watched.iter().zip(&recording.steps) {
         for host in &step.activity.outside_hosts {
@@ -268,7 +298,7 @@ fn summary(replay: &Replay, watched: &[WatchedStep]) -> ReplaySummary {
         writes: writes.len(),
         tested_writes: file.writes().count(),
         failing: failing.iter().map(|index| recording.steps[*index].name.clone()).collect(),
-        without_effect: writes.iter().filter(is_without_effect).map(|it| recording.steps[*it].name.clone()).collect(),
+        without_effect: without_effect.map(|it| recording.steps[*it].name.clone()).collect(),
         first_failure: failing.first().and_then(explain).unwrap_or_default(),
         stores: if file.undo { replay.stores.descriptions() } else { Vec::new() },
         store_problems: replay.stores.problems().to_vec(),

@@ -55,6 +55,8 @@ pub(crate) struct ReplayUsers {
     second: Option<Browsers>,
     /// When each step with a password was last sent.
     logins: BTreeMap<StepId, Time>,
+    /// The writes that the second user was refused after the first had sent them.
+    refused_writes: Vec<usize>,
 }
 
 pub(crate) struct StepOutcome {
@@ -77,7 +79,7 @@ impl Replay {
         let stores = Stores::open_with_copy(Box::new(sandbox.clone()), &services, save_data).await?;
         sandbox.start_first(stores.services().to_vec()).await?;
         let mut replay = Replay {
-            users: ReplayUsers { first: Browsers::new(&recording), second: None, logins: BTreeMap::new() },
+            users: ReplayUsers::new(Browsers::new(&recording), None),
             recording: Arc::new(recording),
             file,
             stores,
@@ -166,7 +168,7 @@ impl Replay {
         for (value, sign_up) in second_user::renamed_values(&self.recording, &self.file) {
             second.values.set_typed(&value, &text::renamed(&value), sign_up);
         }
-        self.users = ReplayUsers { first, second: has_second_user.then_some(second), logins: BTreeMap::new() };
+        self.users = ReplayUsers::new(first, has_second_user.then_some(second));
         self.position = Some(0);
         Ok(())
     }
@@ -210,7 +212,13 @@ impl Replay {
 
     async fn repeat_as_second_user(&mut self, index: usize) -> Sent<()> {
         let id = StepId::second(index);
-        if self.send(id).await?.is_as_recorded || !self.recording.steps[index].has_password {
+        if self.send(id).await?.is_as_recorded {
+            return Ok(());
+        }
+        if !self.recording.steps[index].has_password {
+            if self.file.step(index).role == StepRole::Write && !self.recording.steps[index].is_read {
+                self.users.refused_writes.push(index);
+            }
             return Ok(());
         }
         // The form may have come while the browser belonged to another account.
@@ -228,6 +236,14 @@ impl Replay {
             second.learn(index, &self.recording.steps[index], &response);
         }
         Ok(())
+    }
+
+    /// Whether a step builds on a write that the second user was refused, as a cancellation does on the order of
+    /// the last item. If that write is refused even when the second user comes first, its own test is blocked.
+    pub fn follows_refused_write(&self, index: usize) -> bool {
+        let step = self.file.step(index);
+        let shares_table = |other: usize| self.file.step(other).tables.iter().any(|it| step.tables.contains(it));
+        self.users.refused_writes.iter().any(|refused| step.needs.contains(refused) || shares_table(*refused))
     }
 
     /// Sends the reads that give a step its tokens again, and those right before it.
@@ -347,6 +363,10 @@ impl Replay {
 }
 
 impl ReplayUsers {
+    fn new(first: Browsers, second: Option<Browsers>) -> ReplayUsers {
+        ReplayUsers { first, second, logins: BTreeMap::new(), refused_writes: Vec::new() }
+    }
+
     fn of(&mut self, id: StepId) -> &mut Browsers {
         match &mut self.second {
             Some(second) if id.is_second_user => second,

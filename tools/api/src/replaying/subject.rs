@@ -63,7 +63,7 @@ struct CurrentExecution {
     lacks_calls_since: Option<Time>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct LastTrial {
     responses: Vec<ApiResponse>,
     /// Its pages and how late they were read, until those of a serial run are read as late.
@@ -77,6 +77,16 @@ struct NewStarts {
     alignment: RowAlignment,
     /// The tables and the patterns of keys that are compared.
     compared: BTreeSet<String>,
+    /// Set while undos take the place of starts.
+    shared: Option<SharedStart>,
+}
+
+/// What was known before the first undo. The undos may be the cause of anything else.
+struct SharedStart {
+    partner: PartnerState,
+    reloads_pages: bool,
+    last_trial: LastTrial,
+    trial_requests: Vec<LiveRequest>,
 }
 
 #[derive(Clone)]
@@ -128,11 +138,13 @@ impl<'a> RecordedSteps<'a> {
         Ok(())
     }
 
-    /// Call it before the first execution. Only these tables and patterns of keys are then compared.
+    /// Call it before the first execution. Each trial then has a start without any undo before it. Only
+    /// these tables and patterns of keys are then compared.
     pub async fn forbid_undo(&mut self, compared: BTreeSet<String>) {
         if self.replay.file.undo {
             let first_rows = self.replay.changes_since_start().await;
-            self.new_starts = Some(NewStarts { first_rows, alignment: RowAlignment::default(), compared });
+            self.new_starts =
+                Some(NewStarts { first_rows, alignment: RowAlignment::default(), compared, shared: None });
         }
     }
 
@@ -142,6 +154,10 @@ impl<'a> RecordedSteps<'a> {
 
     pub fn reset(&self) -> Reset {
         if self.replay.file.undo && self.new_starts.is_none() { Reset::Undo } else { Reset::NewStart }
+    }
+
+    fn shares_start(&self) -> bool {
+        self.new_starts.as_ref().is_some_and(|starts| starts.shared.is_some())
     }
 
     /// The time that workers have needed for these steps.
@@ -288,7 +304,9 @@ impl<'a> RecordedSteps<'a> {
         let answer = mismatch::describe(response, self.recorded_response(index));
         let is_limited = rate_limit(response).is_some();
         if self.is_untried_partner(index) {
-            let is_locked_out = id.is_second_user && !self.is_as_recorded(index, response);
+            let is_locked_out = id.is_second_user
+                && !self.is_as_recorded(index, response)
+                && !self.replay.follows_refused_write(id.index);
             let is_blocked = is_limited || is_locked_out || response.status == 0;
             self.partner = if is_blocked { PartnerState::Blocked } else { PartnerState::Impossible };
         }
@@ -338,6 +356,9 @@ impl<'a> RecordedSteps<'a> {
         }
         self.pages.log_in(self.replay).await?;
         let state = self.pages.read(self.replay).await?;
+        if self.shares_start() {
+            return Ok(ShownPages { state, unstable: Vec::new() });
+        }
         let age = self.replay.channel.now().since(self.current.sent);
         if self.current.is_trial {
             self.last_trial.pages = Some((state.clone(), age));
@@ -360,6 +381,8 @@ impl Subject for RecordedSteps<'_> {
             self.replay.users = self.prepared.users.clone();
             match &self.prepared.mark {
                 Some(mark) if self.reset() == Reset::Undo => self.replay.undo_rows(mark).await?,
+                // As after a start, the pages show the same ids each time.
+                Some(mark) if self.shares_start() => self.replay.undo(mark).await?,
                 _ => self.start_anew().await?,
             }
         }
@@ -427,6 +450,25 @@ impl Subject for RecordedSteps<'_> {
 
     async fn wait(&mut self, span: Duration) -> Sent<()> {
         self.replay.channel.sleep(span).await
+    }
+
+    fn begin_shared_start(&mut self) -> bool {
+        let Some(starts) = &mut self.new_starts else { return false };
+        starts.shared = Some(SharedStart {
+            partner: self.partner,
+            reloads_pages: self.reloads_pages,
+            last_trial: self.last_trial.clone(),
+            trial_requests: self.trial_requests.clone(),
+        });
+        true
+    }
+
+    fn end_shared_start(&mut self) {
+        let Some(before) = self.new_starts.as_mut().and_then(|starts| starts.shared.take()) else { return };
+        self.partner = before.partner;
+        self.reloads_pages = before.reloads_pages;
+        self.last_trial = before.last_trial;
+        self.trial_requests = before.trial_requests;
     }
 
     async fn read_pages(&mut self, execution: &mut Execution) -> Sent<()> {

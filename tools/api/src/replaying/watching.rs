@@ -32,6 +32,13 @@ pub(super) struct WatchedStep {
     pub early_changes: [Vec<RowChange>; 2],
 }
 
+impl WatchedReplay {
+    /// The calls of a step, without those of a poller.
+    pub fn own_calls<'s>(&'s self, step: &'s WatchedStep) -> impl Iterator<Item = &'s CallRecord> {
+        step.activity.calls.iter().filter(|call| self.idle.calls.iter().all(|idle| idle.name != call.name))
+    }
+}
+
 /// Fills in which steps the replay needs, and for what.
 pub(super) async fn watch(replay: &mut Replay) -> Sent<WatchedReplay> {
     let (mark, start) = (replay.mark().await?, replay.channel.now());
@@ -88,10 +95,4 @@ async fn activity(
     };
     let key_changes = replay.key_changes(since).await?;
     Ok(Activity { changes, key_changes, calls, outside_hosts: replay.sandbox.take_outside_hosts().await? })
-}
-
-/// Whether the name of a call has that of a table.
-pub(super) fn names_table(call: &CallRecord, table: &str) -> bool {
-    let bare_name = table.rsplit('.').next().unwrap_or_default();
-    call.name.split([' ', ',', '(', ')', '.']).any(|word| word == bare_name)
 }

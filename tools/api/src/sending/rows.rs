@@ -1,4 +1,4 @@
-//! Reads the rows of a trial's objects, for the writes whose effect no request returns.
+//! Reads the rows and the keys of a trial's objects, for the writes whose effect no request returns.
 //!
 //! The journal of the database is installed when it is first needed. That takes virtual time, where the
 //! run has created the database. Nothing is undone: each trial has fresh objects.
@@ -6,14 +6,15 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use stores::{Mark, RowChange, Stores};
+use stores::{Mark, Stores};
 
 use super::TestedApp;
 use crate::abort::{Sent, attempt};
 use crate::channel::sandbox::Sandbox;
 use crate::judging::bookkeeping::is_named_like_bookkeeping;
 use crate::judging::observation::Observation;
-use crate::judging::own_rows;
+use crate::judging::view::{View, ViewKind};
+use crate::judging::{keys, own_rows};
 
 const NO_ROWS: &str = "its effect shows only in rows, which are seen in virtual time, in PostgreSQL or MariaDB";
 
@@ -26,23 +27,24 @@ pub(crate) enum RowJournal {
     Open(Stores, Mark),
 }
 
-/// The tables that can be compared; none where no rows are seen. Call it before a trial's objects are created.
-pub(crate) async fn tables(app: &mut TestedApp) -> Sent<Vec<String>> {
+/// Returns whether any rows are seen. Call it before a trial's objects are created.
+pub(crate) async fn watch(app: &mut TestedApp) -> Sent<bool> {
     if matches!(app.rows, RowJournal::Unopened) {
         app.rows = attempt(open(app).await)?.unwrap_or(RowJournal::Unavailable);
     }
-    let RowJournal::Open(stores, mark) = &mut app.rows else { return Ok(Vec::new()) };
+    let RowJournal::Open(stores, mark) = &mut app.rows else { return Ok(false) };
     if app.objects.sets().is_empty() {
         *mark = stores.mark().await?;
     }
-    Ok(stores.tables().keys().filter(|table| !is_named_like_bookkeeping(table)).cloned().collect())
+    Ok(true)
 }
 
-/// Fails unless these tables are watched.
-pub(crate) async fn require(app: &mut TestedApp, needed: &[&String]) -> Sent<()> {
-    tables(app).await?;
+/// Fails unless these views can be read.
+pub(crate) async fn require(app: &mut TestedApp, needed: &[&View]) -> Sent<()> {
+    watch(app).await?;
     let RowJournal::Open(stores, _) = &app.rows else { return Err(NO_ROWS.into()) };
-    match needed.iter().find(|table| !stores.tables().contains_key(**table)) {
+    let mut tables = needed.iter().filter(|view| view.kind == ViewKind::OwnRows).map(|view| &view.subject);
+    match tables.find(|table| !stores.tables().contains_key(*table)) {
         Some(table) => Err(format!("the database has no table `{table}`").into()),
         None => Ok(()),
     }
@@ -59,23 +61,25 @@ async fn open(app: &mut TestedApp) -> Sent<RowJournal> {
     Ok(RowJournal::Open(stores, mark))
 }
 
-/// The rows of the observed trial, by their tables.
-pub(crate) async fn of_trial(app: &mut TestedApp, observation: &Observation) -> Sent<BTreeMap<String, Vec<Value>>> {
-    let (stores, changes) = changes(app).await?;
-    Ok(own_rows::select(stores.tables(), &changes, observation))
-}
-
-/// The first new row that has this text, with its table.
-pub(crate) async fn with_text(app: &mut TestedApp, text: &str) -> Sent<Option<(String, Value)>> {
-    let (_, changes) = changes(app).await?;
-    let inserted =
-        changes.into_iter().filter(|change| change.before.is_none() && !is_named_like_bookkeeping(&change.table));
-    let mut rows = inserted.filter_map(|change| Some((change.table, Value::from(change.after?))));
-    Ok(rows.find(|(_, row)| row.to_string().contains(text)))
-}
-
-async fn changes(app: &mut TestedApp) -> Sent<(&mut Stores, Vec<RowChange>)> {
-    let RowJournal::Open(stores, mark) = &mut app.rows else { return Err(NO_ROWS.into()) };
+/// The rows and the keys of the observed trial.
+pub(crate) async fn of_trial(app: &mut TestedApp, observation: &Observation) -> Sent<BTreeMap<View, Vec<Value>>> {
+    let (stores, mark) = journal(app)?;
     let changes = stores.changes(mark).await?;
-    Ok((stores, changes))
+    let rows = own_rows::select(stores.tables(), &changes, observation);
+    let keys = keys::of_trial(&stores.key_changes(mark).await?, observation);
+    let rows = rows.into_iter().map(|(table, found)| (ViewKind::OwnRows.of(&table), found));
+    Ok(rows.chain(keys.into_iter().map(|(pattern, found)| (ViewKind::Keys.of(&pattern), found))).collect())
+}
+
+/// The first new row that has this text, with its table. A log may quote the text too, so it comes last.
+pub(crate) async fn with_text(app: &mut TestedApp, text: &str) -> Sent<Option<(String, Value)>> {
+    let (stores, mark) = journal(app)?;
+    let inserted = stores.changes(mark).await?.into_iter().filter(|change| change.before.is_none());
+    let rows = inserted.filter_map(|change| Some((change.table, Value::from(change.after?))));
+    Ok(rows.filter(|(_, row)| row.to_string().contains(text)).min_by_key(|(table, _)| is_named_like_bookkeeping(table)))
+}
+
+fn journal(app: &mut TestedApp) -> Sent<(&mut Stores, &Mark)> {
+    let RowJournal::Open(stores, mark) = &mut app.rows else { return Err(NO_ROWS.into()) };
+    Ok((stores, mark))
 }

@@ -46,7 +46,8 @@ impl Acknowledged {
 
 /// Sends operations until the load is over.
 pub(crate) async fn send_load(app: &mut TestedApp, rng: &mut Rng) -> Vec<Acknowledged> {
-    let mut operations = Vec::from_iter(app.api.usable_operations().filter(|it| it.tables.is_empty()));
+    let mut operations =
+        Vec::from_iter(app.api.usable_operations().filter(|it| it.tables.is_empty() && it.keys.is_empty()));
     rng.shuffle(&mut operations);
     let mut all = Vec::new();
     for (kind, count) in OPERATIONS_PER_RUN {

@@ -261,7 +261,7 @@ pub(super) fn require_successes(model: &SerialModel, operation: &ApiOperation) -
 pub(super) async fn require_success(app: &mut TestedApp, operation: &ApiOperation) -> Sent<()> {
     let mut alone = Experiment::new(&app.api, std::slice::from_ref(operation));
     // Neither does one whose rows cannot be seen.
-    alone.views.retain(|view| view.table.is_some());
+    alone.views.retain(|view| view.is_of_store());
     let execution = alone.run_in_turn(app, &ONCE.into()).await;
     let result = attempt(execution.and_then(|mut run| run.responses.remove(0).success(&operation.request)))?;
     if let Err(why) = &result {

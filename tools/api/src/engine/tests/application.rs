@@ -53,6 +53,8 @@ pub struct Application {
     pub swallows_errors: bool,
     /// Whether each success has a new token.
     pub hands_out_tokens: bool,
+    /// Whether its process remembers the stock, so that no undo restores that.
+    pub caches_stock: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -200,6 +202,8 @@ pub struct InMemory<'a> {
     worlds: BTreeMap<SetId, (World<'a>, Time)>,
     now: Time,
     last_id: u64,
+    shares_start: bool,
+    pub starts: usize,
 }
 
 /// A request on its way.
@@ -214,7 +218,7 @@ struct Timed<'f> {
 
 impl<'a> InMemory<'a> {
     pub fn new(application: &'a Application) -> InMemory<'a> {
-        InMemory { application, worlds: BTreeMap::new(), now: Time::ZERO, last_id: 0 }
+        InMemory { application, worlds: BTreeMap::new(), now: Time::ZERO, last_id: 0, shares_start: false, starts: 0 }
     }
 
     fn new_id(&mut self) -> u64 {
@@ -281,7 +285,13 @@ impl<'a> InMemory<'a> {
 impl Subject for InMemory<'_> {
     async fn prepare(&mut self) -> Sent<Execution> {
         let id = self.new_id();
-        self.worlds.insert(SetId(id), (World::new(self.application, id), self.now));
+        let mut world = World::new(self.application, id);
+        if !self.shares_start {
+            self.starts += 1;
+        } else if self.application.caches_stock {
+            world.state.stock = self.worlds.values().next_back().expect("the trial came first").0.state.stock;
+        }
+        self.worlds.insert(SetId(id), (world, self.now));
         Ok(Execution::new(SetId(id), self.application.handlers.len()))
     }
 
@@ -315,6 +325,15 @@ impl Subject for InMemory<'_> {
         let due = self.worlds.values_mut().filter(|(_, last_request)| *last_request + WORKER_DELAY <= self.now);
         due.for_each(|(world, _)| world.run_worker());
         Ok(())
+    }
+
+    fn begin_shared_start(&mut self) -> bool {
+        self.shares_start = true;
+        true
+    }
+
+    fn end_shared_start(&mut self) {
+        self.shares_start = false;
     }
 
     async fn discard(&mut self, execution: &Execution) -> Sent<()> {
