@@ -3,13 +3,22 @@
 #[allow(dead_code)]
 #[path = "../../crates/stores/src/mysql/packets.rs"]
 mod packets;
+#[path = "../../crates/stores/src/mysql/public_key.rs"]
+mod public_key;
 
 use self::packets::{LoginPacket, PacketCodec, QueryReply};
+use self::public_key::PublicKey;
 use crate::input::{Target, parts};
 
 pub const REPLY: Target = (reply, seeds);
 
+const KEY: &str = "-----BEGIN PUBLIC KEY-----
+MFwwDQYJKoZIhvcNAQEBBQADSwAwSAJBALpIfLVRNwLpVi+eOmYg4bmWTNvqT21Z
+kRQO5TeusIZhtAwaQAfSfGa0OdMC+DOZa8uvAXlIGTujtMAKaNr6xtsCAwEAAQ==
+-----END PUBLIC KEY-----";
+
 fn reply(bytes: &[u8]) {
+    drop(PublicKey::from_pem(&String::from_utf8_lossy(bytes)).and_then(|key| key.encrypt(b"password")));
     let mut codec = PacketCodec::default();
     let mut reply = QueryReply::default();
     for part in parts(bytes) {
@@ -30,5 +39,6 @@ fn seeds() -> Vec<Vec<u8>> {
         &[b"\xff\x15\x04#28000Access denied"],
     ];
     let mut codec = PacketCodec::default();
-    replies.iter().map(|payloads| payloads.iter().flat_map(|payload| codec.frame(payload)).collect()).collect()
+    let framed = replies.iter().map(|payloads| payloads.iter().flat_map(|payload| codec.frame(payload)).collect());
+    framed.chain([KEY.into()]).collect()
 }

@@ -1,4 +1,4 @@
-//! Finds the stores among the services by talking to their ports. Nothing here changes a store.
+//! Finds the stores among the services by their ports and files. Nothing here changes a store.
 
 use std::collections::BTreeSet;
 use std::path::{Component, Path};
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::network::{ServiceDescription, StoreEndpoint, StoreNetwork};
 use crate::store::{InspectedServer, Store, StoreProduct};
-use crate::{logins, mysql, postgres, redis};
+use crate::{logins, mysql, postgres, redis, sqlite};
 
 /// The products, in the order of their probes. MySQL's sends nothing.
 const PRODUCTS: &[&StoreProduct] = &[&mysql::PRODUCT, &redis::PRODUCT, &postgres::PRODUCT];
@@ -46,6 +46,7 @@ pub(crate) async fn discover(
             }
         }
     }
+    found.stores.extend(sqlite::stores(&network, services));
     // Rows are restored first, because a restored queue wakes workers, which read them.
     let mut without_rows: Vec<_> = found.stores.extract_if(.., |store| store.as_rows().is_none()).collect();
     found.stores.append(&mut without_rows);

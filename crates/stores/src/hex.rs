@@ -6,7 +6,12 @@ pub(crate) fn readable(digits: &str) -> String {
     text.unwrap_or_else(|| digits.to_ascii_lowercase())
 }
 
-fn decode(digits: &str) -> Option<Vec<u8>> {
+pub(crate) fn encode(bytes: &[u8]) -> String {
+    let digit = |value: u8| char::from(b"0123456789abcdef"[usize::from(value)]);
+    bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 0xf)]).collect()
+}
+
+pub(crate) fn decode(digits: &str) -> Option<Vec<u8>> {
     let byte_at = |index: usize| u8::from_str_radix(digits.get(index..index + 2)?, 16).ok();
     (0..digits.len()).step_by(2).map(byte_at).collect()
 }

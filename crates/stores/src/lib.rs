@@ -4,8 +4,8 @@
 //! - [`Stores`]: all stores of a run, with marks, changes and the undo.
 //! - `discovery`: the list of products, and which of them listens at a port.
 //! - `logins`: guesses users and passwords from the services' settings. Pure.
-//! - `store`: what a product implements. `postgres`, `mysql` and `redis` do.
-//! - `sql`: marks and net changes on top of a journal of rows, for both SQL products.
+//! - `store`: what a product implements. `postgres`, `mysql`, `sqlite` and `redis` do.
+//! - `sql`: marks and net changes on top of a journal of rows, for all SQL products.
 
 mod discovery;
 mod hex;
@@ -15,6 +15,7 @@ mod network;
 mod postgres;
 mod redis;
 mod sql;
+mod sqlite;
 mod store;
 mod stores;
 mod tables;

@@ -6,6 +6,7 @@ mod column;
 mod journal;
 mod mirror;
 mod packets;
+mod public_key;
 mod table;
 mod triggers;
 

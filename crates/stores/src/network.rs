@@ -1,7 +1,7 @@
 //! The services of a run, and the way to their ports.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +16,16 @@ pub type StoreFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + S
 pub trait StoreNetwork: Send + Sync {
     /// Connects to a port of a service or node, from inside its own network. Fails if refused.
     fn connect<'a>(&'a self, service: &'a str, port: u16) -> StoreFuture<'a, Box<dyn StoreConnection>>;
+
+    /// Lets the services run for a while, so that one can release its lock on a file.
+    fn wait(&self, _span: Duration) -> StoreFuture<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Called before the first use of one of the `database_files`, and after each change of it or beside it.
+    fn announce_change<'a>(&'a self, _file: &'a Path) -> StoreFuture<'a, ()> {
+        Box::pin(async { Ok(()) })
+    }
 }
 
 /// A TCP connection, which closes when it is dropped.
@@ -40,6 +50,8 @@ pub struct ServiceDescription {
     /// The only folder in which a store may keep data. `None` in a container, whose files are all
     /// the run's own.
     pub own_folder: Option<PathBuf>,
+    /// Its SQLite databases, by their paths on this machine. They must be the run's own.
+    pub database_files: Vec<PathBuf>,
 }
 
 /// One port of one service.

@@ -142,6 +142,10 @@ impl Store for RedisStore {
 }
 
 impl KeyStore for RedisStore {
+    fn empty_mark(&self) -> StoreMark {
+        Arc::new(RedisSnapshot::default())
+    }
+
     fn changes<'a>(&'a mut self, since: &'a StoreMark) -> StoreFuture<'a, Vec<KeyChange>> {
         Box::pin(async move {
             let snapshot: &RedisSnapshot = since.downcast_ref().ok_or(FOREIGN_MARK)?;

@@ -1,4 +1,4 @@
-//! Marks, changes and the undo for a database whose triggers journal rows.
+//! Marks, changes and the undo for a database with a journal of rows.
 //!
 //! The server's journal is only a queue. We move its committed entries into our own history, so a
 //! transaction that is open at a mark counts as later than the mark. A mark is a copy of that history.
@@ -32,7 +32,13 @@ pub(crate) type Sequences = BTreeMap<String, String>;
 pub(crate) trait RowJournal: Send + Sync {
     fn description(&self) -> String;
 
+    /// Without those that are only undone, such as the inner tables of a full-text index.
     fn tables(&self) -> Vec<Arc<TableSchema>>;
+
+    /// Those that cannot be journalled, each with the reason.
+    fn skipped_tables(&self) -> BTreeMap<String, String> {
+        BTreeMap::new()
+    }
 
     fn install(&mut self) -> JournalFuture<'_, ()>;
 
@@ -42,6 +48,12 @@ pub(crate) trait RowJournal: Send + Sync {
     /// Changes rows without firing triggers or foreign keys. Fails without an effect if one of the
     /// tables has been written since the last `read`.
     fn apply<'a>(&'a mut self, patches: &'a [TablePatch<'a>]) -> JournalFuture<'a, ()>;
+
+    /// The row with these values of its primary key.
+    fn find_row<'a>(&'a mut self, table: u64, key: &'a [String]) -> JournalFuture<'a, Option<Row>>;
+
+    /// The next `read` has this write. As far as the product allows, it fires no trigger of the application.
+    fn set_number<'a>(&'a mut self, table: u64, cell: &'a NumberCell<'a>) -> JournalFuture<'a, ()>;
 
     fn sequences(&mut self) -> JournalFuture<'_, Sequences>;
 
@@ -84,6 +96,13 @@ pub(crate) struct TablePatch<'a> {
     pub table: u64,
     pub deletions: Vec<&'a str>,
     pub insertions: Vec<&'a str>,
+}
+
+/// A new value for one column of the row with this primary key.
+pub(crate) struct NumberCell<'a> {
+    pub key: &'a [String],
+    pub column: &'a str,
+    pub value: i64,
 }
 
 pub(crate) struct SqlStore {
@@ -172,6 +191,10 @@ impl RowStore for SqlStore {
         self.journal.tables()
     }
 
+    fn skipped_tables(&self) -> BTreeMap<String, String> {
+        self.journal.skipped_tables()
+    }
+
     fn catch_up(&mut self) -> StoreFuture<'_, ()> {
         Box::pin(async move { Ok(self.read_journal().await.map(drop)?) })
     }
@@ -179,7 +202,20 @@ impl RowStore for SqlStore {
     fn changes(&self, since: &StoreMark, names: &TableNames) -> Result<Vec<RowChange>, String> {
         let since: &SqlMark = since.downcast_ref().ok_or(FOREIGN_MARK)?;
         let writes = net_changes::writes_between(&since.history, &self.history)?;
-        Ok(net_changes::row_changes(&writes, names))
+        let mut changes = net_changes::row_changes(&writes, names);
+        changes.retain(|change| names.tables.contains_key(&change.table));
+        Ok(changes)
+    }
+
+    fn find_row<'a>(&'a mut self, table: u64, key: &'a [String]) -> StoreFuture<'a, Option<Row>> {
+        Box::pin(async move {
+            self.read_journal().await?;
+            Ok(self.journal.find_row(table, key).await?)
+        })
+    }
+
+    fn set_number<'a>(&'a mut self, table: u64, cell: &'a NumberCell<'a>) -> StoreFuture<'a, ()> {
+        Box::pin(async move { Ok(self.journal.set_number(table, cell).await?) })
     }
 
     fn flush_sequences(&mut self) -> StoreFuture<'_, ()> {

@@ -1,12 +1,14 @@
 //! What a product implements.
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::logins::StoreLogin;
 use crate::network::{StoreEndpoint, StoreFuture};
-use crate::tables::{RowChange, TableNames, TableSchema};
+use crate::sql::NumberCell;
+use crate::tables::{Row, RowChange, TableNames, TableSchema};
 
 /// How to recognise a kind of server and log in.
 pub(crate) struct StoreProduct {
@@ -72,6 +74,9 @@ pub struct KeyChange {
 
 /// The capability of a store with keys and values.
 pub(crate) trait KeyStore: Send + Sync {
+    /// A state without any key.
+    fn empty_mark(&self) -> StoreMark;
+
     fn changes<'a>(&'a mut self, since: &'a StoreMark) -> StoreFuture<'a, Vec<KeyChange>>;
 }
 
@@ -79,11 +84,17 @@ pub(crate) trait KeyStore: Send + Sync {
 pub(crate) trait RowStore: Send + Sync {
     fn tables(&self) -> Vec<Arc<TableSchema>>;
 
+    fn skipped_tables(&self) -> BTreeMap<String, String>;
+
     /// Fetches the writes that have been committed since the last call.
     fn catch_up(&mut self) -> StoreFuture<'_, ()>;
 
     /// The changes up to the last `catch_up`.
     fn changes(&self, since: &StoreMark, names: &TableNames) -> Result<Vec<RowChange>, String>;
+
+    fn find_row<'a>(&'a mut self, table: u64, key: &'a [String]) -> StoreFuture<'a, Option<Row>>;
+
+    fn set_number<'a>(&'a mut self, table: u64, cell: &'a NumberCell<'a>) -> StoreFuture<'a, ()>;
 
     /// Makes the exact state of each sequence survive a crash.
     fn flush_sequences(&mut self) -> StoreFuture<'_, ()>;

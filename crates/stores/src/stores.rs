@@ -2,16 +2,20 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::Value;
+
 use crate::discovery::discover;
 use crate::network::{ServiceDescription, StoreNetwork};
-use crate::store::{KeyChange, Store, StoreMark};
-use crate::tables::{RowChange, Table, TableNames};
+use crate::sql::NumberCell;
+use crate::store::{KeyChange, RowStore, Store, StoreMark};
+use crate::tables::{Row, RowChange, Table, TableNames};
 
 /// The databases and caches of a run. Open them again after their files have been replaced.
 pub struct Stores {
     stores: Vec<Box<dyn Store>>,
     services: Vec<String>,
     problems: Vec<String>,
+    skipped_tables: Vec<String>,
     names: TableNames,
 }
 
@@ -20,7 +24,8 @@ pub struct Stores {
 pub struct Mark(Vec<StoreMark>);
 
 impl Stores {
-    /// Finds PostgreSQL, MariaDB, MySQL, Redis and Valkey with their logins, and installs the journals.
+    /// Finds PostgreSQL, MariaDB, MySQL, Redis and Valkey with their logins, opens the SQLite databases, and
+    /// installs the journals.
     ///
     /// # Errors
     /// A store keeps its data outside its service's `own_folder`. No store has been changed then.
@@ -49,11 +54,12 @@ impl Stores {
             stores: Vec::new(),
             services: found.services,
             problems: found.problems,
+            skipped_tables: Vec::new(),
             names: TableNames::default(),
         };
         for mut store in found.stores {
             match store.install().await {
-                Ok(()) => opened.stores.push(store),
+                Ok(()) => opened.add(store),
                 Err(error) => opened.problems.push(in_store(&*store, &error)),
             }
         }
@@ -71,7 +77,7 @@ impl Stores {
         self.stores.iter().map(|store| store.description()).collect()
     }
 
-    /// The names of the services in which a store was found.
+    /// The names of the services in which the server of a store was found.
     pub fn services(&self) -> &[String] {
         &self.services
     }
@@ -79,6 +85,11 @@ impl Stores {
     /// The stores that were found but cannot be set back, with what to do.
     pub fn problems(&self) -> &[String] {
         &self.problems
+    }
+
+    /// The tables that cannot be journalled. [`Stores::problems`] says why.
+    pub fn skipped_tables(&self) -> &[String] {
+        &self.skipped_tables
     }
 
     /// The journalled tables, by their shortest unambiguous names.
@@ -118,6 +129,25 @@ impl Stores {
         Ok(changes)
     }
 
+    /// The row of a table with these values of its primary key.
+    ///
+    /// # Errors
+    /// Its store does not answer, or the values do not fit the key.
+    pub async fn find_row(&mut self, table: &str, key: &[String]) -> Result<Option<Row>, String> {
+        Ok(self.locate(table, key).await?.map(|(_, _, row)| row))
+    }
+
+    /// Sets one column of that row. [`Stores::restore`] undoes it like any write.
+    ///
+    /// # Errors
+    /// Those of [`Stores::find_row`], there is no such row or column, or a constraint refuses the value.
+    pub async fn set_number(&mut self, table: &str, key: &[String], column: &str, value: i64) -> Result<(), String> {
+        let found = self.locate(table, key).await?.filter(|(_, _, row)| row.get(column).is_some_and(Value::is_number));
+        let (store, id, _) =
+            found.ok_or(format!("`{table}` has no row {} with a number `{column}`", key.join(", ")))?;
+        store.set_number(id, &NumberCell { key, column, value }).await
+    }
+
     /// The keys of Redis that differ from those at the mark, in the order of their names.
     ///
     /// # Errors
@@ -130,6 +160,32 @@ impl Stores {
         }
         changes.sort_by(|one, other| one.key.cmp(&other.key));
         Ok(changes)
+    }
+
+    /// How many keys of Redis have no time to live.
+    ///
+    /// # Errors
+    /// Those of [`Stores::key_changes`].
+    pub async fn count_lasting_keys(&mut self) -> Result<usize, String> {
+        let mut count = 0;
+        for keys in self.stores.iter_mut().filter_map(|store| store.as_keys()) {
+            let empty = keys.empty_mark();
+            count += keys.changes(&empty).await?.iter().filter(|key| !key.expires).count();
+        }
+        Ok(count)
+    }
+
+    /// Sets only the keys back. That also works after a restart of their servers.
+    ///
+    /// # Errors
+    /// Those of [`Stores::key_changes`].
+    pub async fn restore_keys(&mut self, mark: &Mark) -> Result<(), String> {
+        for (store, mark) in self.stores.iter_mut().zip(&mark.0) {
+            if store.as_keys().is_some() {
+                store.restore(mark).await.map_err(|error| in_store(&**store, &error))?;
+            }
+        }
+        Ok(())
     }
 
     /// Sets rows and keys back. Sequences and `AUTO_INCREMENT` keep running.
@@ -153,6 +209,31 @@ impl Stores {
             rows.reset_sequences(mark).await.map_err(|error| in_store(&**store, &error))?;
         }
         Ok(())
+    }
+
+    /// A row with its store, and the id of its table or partition.
+    async fn locate(&mut self, table: &str, key: &[String]) -> Result<Option<(&mut dyn RowStore, u64, Row)>, String> {
+        for store in self.stores.iter_mut().filter_map(|store| store.as_rows()) {
+            for schema in store.tables() {
+                if self.names.name(&schema.path) == table
+                    && !key.is_empty()
+                    && schema.key.len() == key.len()
+                    && let Some(row) = store.find_row(schema.id, key).await?
+                {
+                    return Ok(Some((store, schema.id, row)));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    fn add(&mut self, mut store: Box<dyn Store>) {
+        let skipped = store.as_rows().map(|rows| rows.skipped_tables()).unwrap_or_default();
+        for (table, error) in skipped {
+            self.problems.push(in_store(&*store, &format!("`{table}` is neither compared nor undone: {error}")));
+            self.skipped_tables.push(table);
+        }
+        self.stores.push(store);
     }
 
     fn name_tables(&mut self) {

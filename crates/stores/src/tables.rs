@@ -15,6 +15,8 @@ pub struct Table {
     pub key: Vec<String>,
     /// For each column of a foreign key, the table to which it refers.
     pub references: BTreeMap<String, String>,
+    /// The columns that have a unique index of their own, beside the primary key.
+    pub unique: BTreeSet<String>,
 }
 
 /// Values by column: numbers as numbers, JSON as JSON, times as ISO text, and bytes as text if they
@@ -45,6 +47,11 @@ impl TablePath {
         TablePath(parts)
     }
 
+    /// `number` tells the files of one service apart.
+    pub fn in_file(number: usize, service: &str, database: &str, table: &str) -> TablePath {
+        TablePath(vec![number.to_string(), service.into(), database.into(), table.into()])
+    }
+
     /// Its possible names, the shortest first.
     fn suffixes(&self) -> impl Iterator<Item = String> {
         (0..self.0.len()).rev().map(|start| self.0[start..].join("."))
@@ -58,6 +65,15 @@ pub(crate) struct TableSchema {
     pub path: TablePath,
     pub key: Vec<String>,
     pub references: BTreeMap<String, TablePath>,
+    pub unique: BTreeSet<String>,
+}
+
+impl TableSchema {
+    /// Whether a row has these values in its primary key.
+    pub fn has_key(&self, row: &Row, key: &[String]) -> bool {
+        let text = |cell: &Value| cell.as_str().map_or_else(|| cell.to_string(), String::from);
+        self.key.iter().zip(key).all(|(column, value)| row.get(column).is_some_and(|cell| text(cell) == *value))
+    }
 }
 
 /// The shortest unambiguous name of each table. A table keeps its name when others appear.
@@ -97,6 +113,6 @@ impl TableNames {
 
     fn table(&self, schema: &TableSchema) -> Table {
         let references = schema.references.iter().map(|(column, path)| (column.clone(), self.name(path)));
-        Table { key: schema.key.clone(), references: references.collect() }
+        Table { key: schema.key.clone(), references: references.collect(), unique: schema.unique.clone() }
     }
 }

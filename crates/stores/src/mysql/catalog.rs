@@ -1,6 +1,6 @@
 //! Reads the tables from `information_schema`. Joins are slow there, so they are done here.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ring::digest::{SHA256, digest};
@@ -96,8 +96,10 @@ impl TableDefinition {
 
     fn into_table(self, endpoint: &StoreEndpoint, foreign_keys: &mut Vec<ForeignKeyColumn>) -> StoreResult<MysqlTable> {
         let path = TablePath::new(endpoint, &[&self.database, &self.name]);
-        let mut schema = TableSchema { id: self.id(), path, key: Vec::new(), references: BTreeMap::new() };
-        for row in self.key_columns {
+        let mut schema =
+            TableSchema { id: self.id(), path, key: Vec::new(), references: BTreeMap::new(), unique: BTreeSet::new() };
+        let width = |constraint: &String| self.key_columns.iter().filter(|row| row.first() == Some(constraint)).count();
+        for row in self.key_columns.clone() {
             let [constraint, column, parent_database, parent, parent_column] = exactly(row)?;
             if constraint == "PRIMARY" {
                 schema.key.push(column);
@@ -111,6 +113,8 @@ impl TableDefinition {
                     parent_column,
                     actions: rule.and_then(|rule| rule.last().cloned()).unwrap_or_default(),
                 });
+            } else if width(&constraint) == 1 {
+                schema.unique.insert(column);
             }
         }
         Ok(MysqlTable {

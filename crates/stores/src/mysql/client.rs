@@ -3,6 +3,7 @@
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
 
 use super::packets::{LoginChallenge, LoginPacket, PacketCodec, QueryReply};
+use super::public_key::PublicKey;
 use crate::logins::StoreLogin;
 use crate::network::{StoreConnection, StoreEndpoint, StoreError, StoreResult, exchange};
 use crate::sql::TextRows;
@@ -13,6 +14,7 @@ const CAPABILITIES: u32 = 0x1 | 0x200 | 0x2000 | 0x8000 | 0x1_0000 | 0x2_0000 | 
 const MAX_PACKET_BYTES: u32 = 1 << 30;
 const UTF8MB4: u8 = 45;
 const COM_QUERY: u8 = 3;
+const REQUEST_PUBLIC_KEY: u8 = 2;
 
 /// Well below the default `max_allowed_packet` of any version.
 const BATCH_BYTES: usize = 100_000;
@@ -78,20 +80,21 @@ impl MysqlClient {
         let connection = self.endpoint.connect().await?;
         let mut stream = PacketStream { connection, codec: PacketCodec::default() };
         let mut announced_id = 0;
+        let mut salt = Vec::new();
         loop {
             match LoginPacket::parse(&stream.next().await?).ok_or_else(StoreError::malformed_reply)? {
                 LoginPacket::Greeting { connection_id, challenge } => {
                     announced_id = connection_id;
                     stream.send(&self.handshake_response(&challenge)?).await?;
+                    salt = challenge.salt;
                 }
-                LoginPacket::SwitchPlugin(challenge) => stream.send(&self.scramble(&challenge)?).await?,
+                LoginPacket::SwitchPlugin(challenge) => {
+                    stream.send(&self.scramble(&challenge)?).await?;
+                    salt = challenge.salt;
+                }
                 LoginPacket::CacheResult { is_hit: true } => {}
-                LoginPacket::CacheResult { is_hit: false } => {
-                    return Err(StoreError::Definite(format!(
-                        "with `caching_sha2_password`, a health check or another client must log in as `{}` first",
-                        self.login.user
-                    )));
-                }
+                LoginPacket::CacheResult { is_hit: false } => stream.send(&[REQUEST_PUBLIC_KEY]).await?,
+                LoginPacket::PublicKey(pem) => stream.send(&self.encrypted_password(&pem, &salt)?).await?,
                 LoginPacket::Refused(message) => return Err(StoreError::Definite(message)),
                 LoginPacket::Accepted => break,
             }
@@ -118,6 +121,14 @@ impl MysqlClient {
             &[0],
         ];
         Ok(fields.concat())
+    }
+
+    /// For a user whom `caching_sha2_password` has not seen since the server's start.
+    fn encrypted_password(&self, pem: &str, salt: &[u8]) -> StoreResult<Vec<u8>> {
+        let password = self.login.password.bytes().chain([0]);
+        let salted = Vec::from_iter(password.zip(salt.iter().cycle()).map(|(left, right)| left ^ right));
+        let key = PublicKey::from_pem(pem).ok_or_else(StoreError::malformed_reply)?;
+        key.encrypt(&salted).ok_or_else(|| StoreError::Definite("the password is too long for the server's key".into()))
     }
 
     /// `hash(password) XOR hash(salt and hash(hash(password)))`.

@@ -9,9 +9,10 @@ use super::triggers::{self, JournalTables};
 use super::{MysqlAccount, catalog, literal, lock_name, qualified};
 use crate::network::{StoreError, StoreResult};
 use crate::sql::{
-    JournalBatch, JournalEntry, JournalFuture, RowJournal, Sequences, TablePatch, TextRows, exactly, only_row,
+    JournalBatch, JournalEntry, JournalFuture, NumberCell, RowJournal, Sequences, TablePatch, TextRows, exactly,
+    only_row,
 };
-use crate::tables::TableSchema;
+use crate::tables::{Row, TableSchema};
 
 /// All rows are copied into memory, at about 500 bytes each.
 const MAX_ROWS: isize = 500_000;
@@ -220,6 +221,24 @@ impl RowJournal for MysqlJournal {
                 patch.deletions.iter().for_each(|image| self.mirror.add(patch.table, image, -1));
                 patch.insertions.iter().for_each(|image| self.mirror.add(patch.table, image, 1));
             }
+            Ok(())
+        })
+    }
+
+    fn find_row<'a>(&'a mut self, table: u64, key: &'a [String]) -> JournalFuture<'a, Option<Row>> {
+        let found = self.tables.get(&table).and_then(|table| self.mirror.find(table, key));
+        Box::pin(async move { Ok(found.map(|version| version.row)) })
+    }
+
+    /// Our connection fires no trigger, so it adds the entry itself.
+    fn set_number<'a>(&'a mut self, id: u64, cell: &'a NumberCell<'a>) -> JournalFuture<'a, ()> {
+        Box::pin(async move {
+            let table = &self.tables[&id];
+            let old = self.mirror.find(table, cell.key).ok_or(StoreError::Definite("the row is gone".into()))?.image;
+            let new = table.with_number(&old, cell.column, cell.value);
+            let entry = table.entry(old.clone(), new.clone());
+            self.apply(&[TablePatch { table: id, deletions: vec![&old], insertions: vec![&new] }]).await?;
+            self.batch.entries.push(entry);
             Ok(())
         })
     }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::column::NULL;
 use super::identifier;
 use super::table::{Cascade, MysqlTable, MysqlTables};
-use crate::sql::{JournalEntry, joined};
+use crate::sql::{JournalEntry, RowVersion, joined};
 
 /// How often each image occurs. A count is negative while the write that added the row is missing.
 type ImageCounts = BTreeMap<String, isize>;
@@ -46,6 +46,11 @@ impl RowMirror {
 
     pub fn row_count(&self, table: u64) -> isize {
         self.0.get(&table).map_or(0, |rows| rows.values().sum())
+    }
+
+    pub fn find(&self, table: &MysqlTable, key: &[String]) -> Option<RowVersion> {
+        let mut versions = self.0.get(&table.schema.id)?.keys().filter_map(|image| table.version(image.clone()));
+        versions.find(|version| table.schema.has_key(&version.row, key))
     }
 
     /// The entries that lead from our rows in the range to the actual ones.

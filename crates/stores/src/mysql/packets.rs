@@ -74,6 +74,8 @@ pub enum LoginPacket {
     CacheResult {
         is_hit: bool,
     },
+    /// The server's RSA key, as PEM.
+    PublicKey(String),
     Accepted,
     Refused(String),
 }
@@ -94,6 +96,7 @@ impl LoginPacket {
                     salt: payload.iter().copied().take(SALT_BYTES).collect(),
                 })
             }
+            MORE_LOGIN_DATA if payload.len() > 1 => LoginPacket::PublicKey(str::from_utf8(payload).ok()?.into()),
             MORE_LOGIN_DATA => LoginPacket::CacheResult { is_hit: payload == [3] },
             OK => LoginPacket::Accepted,
             ERROR => LoginPacket::Refused(error_message(payload)?),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::column::MysqlColumn;
+use super::column::{ColumnKind, MysqlColumn};
 use super::identifier;
 use crate::sql::{JournalEntry, RowVersion, TablePatch, joined};
 use crate::tables::TableSchema;
@@ -61,12 +61,22 @@ impl MysqlTable {
         deletions.chain(patch.insertions.iter().map(|image| self.insert(image))).collect()
     }
 
-    fn version(&self, image: String) -> Option<RowVersion> {
+    pub fn version(&self, image: String) -> Option<RowVersion> {
         if image.is_empty() {
             return None;
         }
         let row = self.fields(&image).map(|(column, field)| (column.name.clone(), column.kind.value(field))).collect();
         Some(RowVersion { image, row })
+    }
+
+    /// An image with another number in one column. A decimal keeps its places.
+    pub fn with_number(&self, image: &str, name: &str, value: i64) -> String {
+        let field = |(column, field): (&MysqlColumn, &str)| match field.split_once('.') {
+            _ if column.name != name => format!("{field},"),
+            Some((_, places)) if column.kind == ColumnKind::Decimal => format!("{value}.{},", "0".repeat(places.len())),
+            _ => format!("{value},"),
+        };
+        self.fields(image).map(field).collect()
     }
 
     fn delete(&self, image: &str) -> String {

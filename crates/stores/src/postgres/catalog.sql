@@ -10,6 +10,9 @@ SELECT json_build_object(
     'key', ARRAY(
         SELECT attname FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND attnum = ANY (conkey)
         WHERE conrelid = c.oid AND contype = 'p' ORDER BY array_position(conkey, attnum)),
+    'unique', ARRAY(
+        SELECT attname FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = indkey[0]
+        WHERE indrelid = c.oid AND indisunique AND NOT indisprimary AND indnkeyatts = 1 AND indpred IS NULL),
     'references', ARRAY(
         SELECT json_build_array(attname, (pg_identify_object_as_address(
             'pg_class'::regclass, coalesce(pg_partition_root(confrelid), confrelid), 0)).object_names)

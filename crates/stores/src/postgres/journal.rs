@@ -7,9 +7,9 @@ use super::client::PostgresClient;
 use super::table::{PostgresTable, USER_TABLES, literal};
 use crate::network::{StoreError, StoreResult};
 use crate::sql::{
-    JournalBatch, JournalEntry, JournalFuture, RowJournal, Sequences, TablePatch, TextRows, exactly, joined,
+    JournalBatch, JournalEntry, JournalFuture, NumberCell, RowJournal, Sequences, TablePatch, TextRows, exactly, joined,
 };
-use crate::tables::TableSchema;
+use crate::tables::{Row, TableSchema};
 
 /// With these, the image of a row does not depend on the settings of the application's session.
 const IMAGE_SETTINGS: &str = "SET search_path = pg_catalog SET DateStyle = ISO SET IntervalStyle = postgres \
@@ -28,7 +28,10 @@ const LAST_VALUES: &str = "
 
 const BEGIN_UNDO: &str = "
     SET LOCAL assize.undo = 'on';
-    SET CONSTRAINTS ALL IMMEDIATE;
+    SET CONSTRAINTS ALL IMMEDIATE;";
+
+/// The journal's own triggers still fire.
+const SUSPEND_TRIGGERS: &str = "
     SELECT set_config('session_replication_role', 'replica', true) WHERE current_setting('is_superuser')::bool;";
 
 /// Each read scans the journal's dead rows too, and autovacuum may be off.
@@ -40,6 +43,8 @@ const TABLES_PER_TRANSACTION: usize = 100;
 pub(super) struct PostgresJournal {
     client: PostgresClient,
     tables: BTreeMap<u64, (PostgresTable, Arc<TableSchema>)>,
+    /// The tables that refuse our triggers, by their names, each with the error.
+    skipped: BTreeMap<String, String>,
     catalog_version: TextRows,
     is_installed: bool,
     /// What the next `read` returns.
@@ -56,6 +61,7 @@ impl PostgresJournal {
         PostgresJournal {
             client,
             tables: BTreeMap::new(),
+            skipped: BTreeMap::new(),
             catalog_version: TextRows::new(),
             is_installed: false,
             batch: JournalBatch::default(),
@@ -73,8 +79,11 @@ impl PostgresJournal {
         let mut installations = Vec::new();
         for json in rows.concat() {
             let table: PostgresTable = serde_json::from_str(&json).map_err(|_| StoreError::malformed_reply())?;
+            if self.skipped.contains_key(&table.quoted_name) {
+                continue;
+            }
             if !table.has_journal {
-                installations.push(self.start_journalling(&table));
+                installations.push((table.quoted_name.clone(), self.start_journalling(&table)));
             }
             let schema = table.schema(&self.client.endpoint, &self.client.login.database);
             tables.insert(table.id, (table, Arc::new(schema)));
@@ -84,11 +93,27 @@ impl PostgresJournal {
                 self.batch.note_altered_table(&earlier.quoted_name);
             }
         }
-        for statements in installations.chunks(TABLES_PER_TRANSACTION) {
-            self.client.query(&statements.concat()).await?;
+        for chunk in installations.chunks(TABLES_PER_TRANSACTION) {
+            self.install_triggers(chunk).await?;
         }
+        tables.retain(|_, (table, _)| !self.skipped.contains_key(&table.quoted_name));
         self.tables = tables;
         self.catalog_version = version;
+        Ok(())
+    }
+
+    /// Takes the name and the statements of each table. One that refuses them is skipped.
+    async fn install_triggers(&mut self, tables: &[(String, String)]) -> StoreResult<()> {
+        match self.client.query(&joined(tables.iter().map(|(_, sql)| sql.clone()), "")).await {
+            Err(StoreError::Definite(_)) => {}
+            result => return result.map(drop),
+        }
+        for (name, sql) in tables {
+            match self.client.query(sql).await {
+                Err(StoreError::Definite(error)) => _ = self.skipped.insert(name.clone(), error),
+                result => drop(result?),
+            }
+        }
         Ok(())
     }
 
@@ -138,7 +163,7 @@ impl PostgresJournal {
         let table = |patch: &TablePatch<'_>| &self.tables[&patch.table].0;
         let suspensions: BTreeSet<_> = patches.iter().flat_map(|patch| &table(patch).suspensions).collect();
         let ids = joined(patches.iter().map(|patch| patch.table.to_string()), ",");
-        let mut sql = self.delete_received() + BEGIN_UNDO;
+        let mut sql = self.delete_received() + BEGIN_UNDO + SUSPEND_TRIGGERS;
         sql.extend(suspensions.iter().map(|suspension| suspension.suspend.as_str()));
         sql.extend(patches.iter().map(|patch| table(patch).patch(patch)));
         sql.extend(suspensions.iter().map(|suspension| suspension.resume.as_str()));
@@ -153,6 +178,10 @@ impl RowJournal for PostgresJournal {
 
     fn tables(&self) -> Vec<Arc<TableSchema>> {
         self.tables.values().map(|(_, schema)| schema.clone()).collect()
+    }
+
+    fn skipped_tables(&self) -> BTreeMap<String, String> {
+        self.skipped.clone()
     }
 
     fn install(&mut self) -> JournalFuture<'_, ()> {
@@ -190,6 +219,21 @@ impl RowJournal for PostgresJournal {
             }
             result.map(drop)
         })
+    }
+
+    fn find_row<'a>(&'a mut self, table: u64, key: &'a [String]) -> JournalFuture<'a, Option<Row>> {
+        Box::pin(async move {
+            let Some((table, _)) = self.tables.get(&table) else { return Ok(None) };
+            let [mut rows] = exactly(self.client.query(&table.select_row(key)).await?)?;
+            let Some(row) = rows.pop() else { return Ok(None) };
+            let [image, json] = exactly(row)?;
+            Ok(table.version(image, &json).map(|version| version.row))
+        })
+    }
+
+    fn set_number<'a>(&'a mut self, table: u64, cell: &'a NumberCell<'a>) -> JournalFuture<'a, ()> {
+        let sql = format!("{SUSPEND_TRIGGERS}{}", self.tables[&table].0.set_number(cell));
+        Box::pin(async move { self.client.query(&sql).await.map(drop) })
     }
 
     /// The state of a sequence is the arguments of `setval`.

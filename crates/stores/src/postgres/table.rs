@@ -1,11 +1,13 @@
 //! One table: the SQL that journals and patches it. The image of a row is its record as text.
 
+use std::collections::BTreeSet;
+
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::hex;
 use crate::network::StoreEndpoint;
-use crate::sql::{RowVersion, TablePatch, joined};
+use crate::sql::{NumberCell, RowVersion, TablePatch, joined};
 use crate::tables::{Row, TablePath, TableSchema};
 
 /// All that hold rows, except those of the system (below 16384), of extensions and of the journal.
@@ -28,6 +30,7 @@ pub(super) struct PostgresTable {
     root: QualifiedName,
     columns: Vec<PostgresColumn>,
     key: Vec<String>,
+    unique: BTreeSet<String>,
     references: Vec<(String, QualifiedName)>,
 }
 
@@ -49,7 +52,13 @@ impl PostgresTable {
     pub fn schema(&self, endpoint: &StoreEndpoint, database: &str) -> TableSchema {
         let path = |[schema, table]: &QualifiedName| TablePath::new(endpoint, &[database, schema, table]);
         let references = self.references.iter().map(|(column, parent)| (column.clone(), path(parent))).collect();
-        TableSchema { id: self.id, path: path(&self.root), key: self.key.clone(), references }
+        TableSchema {
+            id: self.id,
+            path: path(&self.root),
+            key: self.key.clone(),
+            references,
+            unique: self.unique.clone(),
+        }
     }
 
     pub fn is_unaltered_since(&self, earlier: &PostgresTable) -> bool {
@@ -92,6 +101,20 @@ impl PostgresTable {
             sql += &self.insert(&patch.insertions);
         }
         sql
+    }
+
+    /// The query for the image and the JSON of one row.
+    pub fn select_row(&self, key: &[String]) -> String {
+        format!("SELECT (t.*)::text, to_jsonb(t.*) FROM ONLY {} t WHERE {}", self.quoted_name, self.has_key(key))
+    }
+
+    pub fn set_number(&self, NumberCell { key, column, value }: &NumberCell<'_>) -> String {
+        format!("UPDATE ONLY {} SET {} = {value} WHERE {}", self.quoted_name, identifier(column), self.has_key(key))
+    }
+
+    fn has_key(&self, key: &[String]) -> String {
+        let equation = |(column, value): (&String, &String)| format!("{} = {}", identifier(column), literal(value));
+        joined(self.key.iter().zip(key).map(equation), " AND ")
     }
 
     fn delete_one_copy(&self, image: &str) -> String {

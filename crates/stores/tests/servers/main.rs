@@ -5,3 +5,4 @@ mod mariadb;
 mod postgres;
 mod random_writes;
 mod redis;
+mod sqlite;

@@ -130,3 +130,29 @@ fn a_pooler_gets_no_setting_that_it_could_hand_on() {
     psql.args(["-XAtq", &format!("postgres://postgres@{address}/postgres")]);
     assert_eq!(Session::start(psql, r"\echo DONE").run("SHOW default_transaction_isolation;"), "serializable");
 }
+
+#[test]
+#[ignore = "needs pg_createcluster: cargo xtask test"]
+fn a_table_that_refuses_triggers_is_named_and_the_others_are_kept() {
+    testkit::require!(&["pg_createcluster"]);
+    let server = PostgresServer::start(&[]).unwrap();
+    let schema = "
+        CREATE TABLE orders (id int PRIMARY KEY, reference text UNIQUE); CREATE TABLE metrics (value int);
+        CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
+            IF EXISTS (SELECT FROM pg_event_trigger_ddl_commands() WHERE object_identity = 'public.metrics') THEN
+                RAISE 'not on this table';
+            END IF;
+        END $$;
+        CREATE EVENT TRIGGER refusal ON ddl_command_end EXECUTE FUNCTION refuse()";
+    server.query(schema).unwrap();
+    let mut stores = try_open(&[service(server.port, "postgres", &[])]).unwrap();
+    assert_eq!(stores.skipped_tables(), ["public.metrics"]);
+    assert!(stores.problems()[0].contains("not on this table"), "{:?}", stores.problems());
+    assert_eq!(Vec::from_iter(&stores.tables()["orders"].unique), ["reference"]);
+
+    let mark = wait(stores.mark()).unwrap();
+    server.query("INSERT INTO orders VALUES (1); INSERT INTO metrics VALUES (1)").unwrap();
+    assert_eq!(wait(stores.changes(&mark)).unwrap().len(), 1);
+    wait(stores.restore(&mark)).unwrap();
+    server.query("INSERT INTO orders VALUES (1)").unwrap();
+}

@@ -46,6 +46,16 @@ pub fn check_sql_behaviour(stores: &mut Stores, app: &mut Session, last_id: &str
     wait(stores.reset_sequences(&start)).unwrap();
     assert_eq!(app.run(&insert.repeat(2)), "1\n2");
 
+    // A number that we set is a write like any other.
+    let with_notes = wait(stores.mark()).unwrap();
+    let key = ["2".to_string()];
+    wait(stores.set_number("notes", &key, "n", 9)).unwrap();
+    assert_eq!(wait(stores.find_row("notes", &key)).unwrap().unwrap()["n"], 9);
+    assert_eq!(app.run("SELECT sum(n) FROM notes;"), "9");
+    assert_eq!(changes(stores, &with_notes), [r#"notes {"id":2,"n":0} -> {"id":2,"n":9}"#]);
+    wait(stores.restore(&with_notes)).unwrap();
+    assert_eq!(app.run("SELECT sum(n) FROM notes;"), "0");
+
     // An open transaction does not block a mark, and counts as later.
     wait(stores.mark()).unwrap();
     app.run("BEGIN; UPDATE notes SET n = 5 WHERE id = 2; UPDATE notes SET n = 0 WHERE id = 1;");
