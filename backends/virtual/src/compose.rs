@@ -39,6 +39,7 @@ pub(crate) use self::supervisor::Supervisor;
 pub(crate) use self::traffic::TrafficBaseline;
 use self::upgrades::ServiceUpgrade;
 use crate::versions::{self, RunVersions};
+use crate::{database_files, replays};
 
 mod addresses;
 mod disk;
@@ -51,6 +52,7 @@ mod name_files;
 mod networks;
 mod overlay;
 mod privileges;
+mod replay_mounts;
 mod saved_disk;
 mod service;
 mod source_files;
@@ -156,7 +158,10 @@ impl ProjectImages {
         services.sort_by_key(|service| service.machine);
         let folders = Vec::from_iter(machines.iter().map(|machine| nodes.join(machine).join("data")));
         let networks = VirtualNetworks::new(project, &machines)?;
-        let disks = files::assign(project, &networks, &self.images, &mut services, &folders)?;
+        let mut disks = files::assign(project, &networks, &self.images, &mut services, &folders)?;
+        if replays::has_recording(plan) {
+            services.iter_mut().for_each(|service| replay_mounts::add(&mut disks[service.machine], service));
+        }
         Ok((services, disks))
     }
 }
@@ -194,7 +199,7 @@ impl VirtualProject {
             }
         }
         let mut networks = VirtualNetworks::new(project, &machines)?;
-        if plan.has_local_tests() {
+        if plan.has_local_tests() || replays::has_recording(plan) {
             networks.publish(&system.localhost_ports(&plan.settings), &machines, project);
         }
         let project = VirtualProject {
@@ -239,6 +244,27 @@ impl VirtualProject {
             disk.saved.get_or_init(|| saved);
         }
         Ok(())
+    }
+
+    /// The SQLite databases to which a service can write.
+    pub fn database_files(&self, service: &str) -> Vec<std::path::PathBuf> {
+        /// Theirs belong to the image's packages.
+        const SYSTEM_FOLDERS: [&str; 5] = ["usr/lib", "usr/share", "var/cache", "var/lib/dnf", "var/lib/rpm"];
+        let Some(ServiceSpec { container, .. }) = self.services.iter().find(|it| it.name == service) else {
+            return Vec::new();
+        };
+        let covered = container.mounts.iter().filter_map(|mount| mount.target.strip_prefix("/").ok());
+        let skipped = Vec::from_iter(covered.chain(SYSTEM_FOLDERS.map(Path::new)).map(|it| container.root.join(it)));
+        let mut found =
+            if container.is_read_only { Vec::new() } else { database_files::find(&container.root, &skipped) };
+        for source in container.mounts.iter().filter(|mount| !mount.is_read_only).flat_map(|mount| &mount.source) {
+            // If the file alone is mounted, the service has its WAL elsewhere than we would look for it.
+            let lacks_wal = source.is_file() && database_files::has_wal(source);
+            if self.disks.iter().any(|disk| source.starts_with(&disk.data)) && !lacks_wal {
+                found.extend(database_files::find(source, &[]));
+            }
+        }
+        found
     }
 
     /// Lets the files of a saved start stay in the run folder, also those that the run has not used.

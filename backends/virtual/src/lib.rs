@@ -49,6 +49,7 @@ mod compose;
 mod connections;
 mod console;
 pub mod cost;
+mod database_files;
 mod date;
 mod date_hint;
 mod determinism;
@@ -66,6 +67,7 @@ mod noexec;
 mod pipes;
 mod probes;
 mod real_time_hint;
+mod replays;
 mod reset_data;
 pub mod saved_start;
 mod stages;
@@ -663,6 +665,9 @@ fn world(
     world.isolate_from_caller();
     checkout::isolate(&mut world, plan, all.date)?;
     world.set_disk_model(all.disk);
+    if replays::has_recording(plan) {
+        world.cache_bytecode();
+    }
     if plan.system.driver.properties().needs_closed_nodes {
         world.refuse_outside_sockets();
     }

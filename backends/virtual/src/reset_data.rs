@@ -9,7 +9,7 @@ use base::NodeId;
 use crate::file_copy::{FileCopier, is_folder, sorted_names};
 
 /// In the folder of a node that is no container: `{dir}`, `/tmp` and `/dev/shm`.
-const NODE_FOLDERS: [&str; 3] = ["data", ".tmp", ".shm"];
+pub(crate) const NODE_FOLDERS: [&str; 3] = ["data", ".tmp", ".shm"];
 
 /// A folder in the run folder, which is removed when this is dropped.
 pub(crate) struct ResetData {

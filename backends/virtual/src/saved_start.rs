@@ -17,10 +17,12 @@ use base::{Fingerprint, NodeId, Seed};
 use runner::{Backend, CachedSnapshot, Event, Folder, InterimCheck, RunPlan, SnapshotCache, Stop};
 use serde::{Deserialize, Serialize};
 use sut::{InitOutput, RunError, Transport};
-use tracer::{HostFileUse, World};
+use tracer::{BYTECODE_FOLDER, HostFileUse, World};
 
 use crate::cluster::VirtualCluster;
-use crate::file_copy::{FileCopier, sorted_names};
+use crate::file_copy::{FileCopier, is_folder, sorted_names};
+use crate::replays::has_recording;
+pub use crate::replays::may_fill_redis;
 
 /// Where the run that makes it puts it, in its own folder.
 const FOLDER: &str = "saved";
@@ -86,7 +88,7 @@ pub(crate) fn key(plan: &RunPlan, date: Option<SystemTime>, project: Option<u64>
     {
         credentials.get(&name).cloned().or_else(|| std::env::var(name).ok()).hash(&mut key);
     }
-    (inputs, date, project, plan.test_services()).hash(&mut key);
+    (inputs, date, project, plan.test_services(), has_recording(plan)).hash(&mut key);
     plan.system.info().init_output.values().iter().for_each(|(placeholder, _)| placeholder.hash(&mut key));
     plan.settings.only(&["regions", "coverage"]).effective().hash(&mut key);
     plan.settings.document().root().section("check").get::<Vec<String>>("log_patterns").hash(&mut key);
@@ -176,6 +178,7 @@ pub(crate) fn save(nodes: &VirtualCluster<'_>, run: &Folder) -> Result<(), RunEr
         None => {
             for node in NodeId::all(nodes.system.nodes()) {
                 fs::rename(run.node(node).join("data"), folder.join(node.index().to_string()))?;
+                copy_if_present(&run.node(node).join(BYTECODE_FOLDER), &saved_bytecode(&folder, node))?;
             }
         }
     }
@@ -206,8 +209,17 @@ pub(crate) fn restore(folder: &Path, plan: &RunPlan, world: &mut World, run: &Fo
     for node in NodeId::all(plan.system.nodes()) {
         fs::create_dir_all(run.node(node))?;
         FileCopier::default().copy_missing(&folder.join(node.index().to_string()), &run.node(node).join("data"))?;
+        copy_if_present(&saved_bytecode(folder, node), &run.node(node).join(BYTECODE_FOLDER))?;
     }
     Ok(())
+}
+
+fn saved_bytecode(folder: &Path, node: NodeId) -> PathBuf {
+    folder.join(format!("{}{BYTECODE_FOLDER}", node.index()))
+}
+
+fn copy_if_present(from: &Path, to: &Path) -> io::Result<()> {
+    if is_folder(from) { FileCopier::default().copy_missing(from, to) } else { Ok(()) }
 }
 
 fn failed_start(why: &str) -> RunError {

@@ -459,3 +459,6 @@ pub fn name(node: usize, nodes: usize) -> String {
 pub fn address(node: usize, port: u16) -> SocketAddrV4 {
     SocketAddrV4::new(Ipv4Addr::new(10, 0, 0, node as u8 + 1), port)
 }
+
+/// The name of a folder for Python's compiled modules: see [`World::cache_bytecode`](crate::World::cache_bytecode).
+pub const BYTECODE_FOLDER: &str = ".assize-bytecode";

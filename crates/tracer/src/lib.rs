@@ -89,10 +89,10 @@ mod world;
 #[doc(hidden)]
 pub use compat::*;
 pub use data::{
-    Breakpoint, BusyThread, Checkpoint, ConnectionId, Container, ContainerMount, ContainerUser, Crash, DiskModel,
-    Event, EventObserver, Exit, FileOwner, FileState, FirstCall, HOME, HoldStats, HostFileUse, LinkStats, LogLine,
-    MachineFaultStats, ModuleCoverage, NodeEvent, NodeObserver, Nondeterminism, Options, PowerCutReport, PowerCutStats,
-    Program, ProgramId, ResourceLimit, TracerStats, address, name,
+    BYTECODE_FOLDER, Breakpoint, BusyThread, Checkpoint, ConnectionId, Container, ContainerMount, ContainerUser, Crash,
+    DiskModel, Event, EventObserver, Exit, FileOwner, FileState, FirstCall, HOME, HoldStats, HostFileUse, LinkStats,
+    LogLine, MachineFaultStats, ModuleCoverage, NodeEvent, NodeObserver, Nondeterminism, Options, PowerCutReport,
+    PowerCutStats, Program, ProgramId, ResourceLimit, TracerStats, address, name,
 };
 pub use disk::DamageScope;
 pub use interfaces::{NetworkInterface, NodeNetworks};

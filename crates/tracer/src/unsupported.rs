@@ -55,6 +55,8 @@ methods! {
     install_files(&mut Self, usize, &[(std::path::PathBuf, crate::FileOwner)]);
     install_layers(&mut Self, usize, &std::path::Path, &[std::path::PathBuf], &[(std::path::PathBuf, crate::FileOwner)]) -> io::Result<()>;
     file_state(&mut Self, &std::path::Path) -> Option<crate::FileState>;
+    adopt_change(&mut Self, &std::path::Path) -> io::Result<()>;
+    cache_bytecode(&mut Self);
     record_host_files(&mut Self);
     host_files(&Self) -> &std::collections::BTreeMap<std::path::PathBuf, crate::HostFileUse>;
     limit_polling(&mut Self, ProgramId);

@@ -1,6 +1,7 @@
 //! Implements [`ServiceSandbox`]: no packet leaves the tracer's network.
 
 use std::net::TcpStream;
+use std::path::{Path, PathBuf};
 
 use base::NodeId;
 use runner::secrets::required_variables;
@@ -10,6 +11,8 @@ use sut::StartContext;
 use tracer::World;
 
 use super::VirtualCluster;
+use crate::database_files;
+use crate::reset_data::NODE_FOLDERS;
 
 impl ServiceSandbox for VirtualCluster<'_> {
     fn services(&self) -> Vec<RunningService> {
@@ -23,6 +26,20 @@ impl ServiceSandbox for VirtualCluster<'_> {
         let connected = self.on_machine_of(Some(service), |world, machine| world.connect_inside(machine, port));
         let connected = connected.ok_or_else(|| format!("there is no service `{service}`"))?;
         connected.map_err(|error| format!("cannot connect to {service}:{port}: {error}"))
+    }
+
+    fn database_files(&self, service: &str) -> Vec<PathBuf> {
+        if let Some(project) = &self.shared.borrow().project {
+            return project.database_files(service);
+        }
+        let node = NodeId::all(self.running.len()).find(|node| node.to_string() == service);
+        let folders = node.into_iter().flat_map(|node| NODE_FOLDERS.map(|name| self.node_folder(node).join(name)));
+        folders.flat_map(|folder| database_files::find(&folder, &[])).collect()
+    }
+
+    fn announce_change(&mut self, file: &Path) -> Result<(), String> {
+        let announced = self.shared.borrow_mut().world.world_mut().map_or(Ok(()), |world| world.adopt_change(file));
+        announced.map_err(|error| base::io_error::at(file, error).to_string())
     }
 
     fn prepare_resets(&mut self) -> Result<(), String> {

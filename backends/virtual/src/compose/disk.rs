@@ -176,6 +176,7 @@ impl MachineDisk {
     pub fn prune(&self) {
         self.detach();
         let _ = fs::remove_dir_all(self.generated());
+        let _ = fs::remove_dir_all(self.data.join(tracer::BYTECODE_FOLDER));
         remove_whiteouts(&self.data);
         if let Some(image) = self.image_layer() {
             remove_unchanged(&self.data, &image);

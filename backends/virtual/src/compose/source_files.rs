@@ -2,7 +2,8 @@
 //! Services pass those on, as in `Last-Modified` and `ETag`.
 //!
 //! Generated and installed files keep their real, earlier times. So a build tool never takes an old
-//! output for current, and Python still accepts the compiled modules of its packages.
+//! output for current, and Python still accepts the compiled modules of its packages. So do jars: the JVM
+//! refuses its start-up cache if one has another time.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -104,7 +105,9 @@ fn list(source: &Path, checkout: &Path) -> Vec<PathBuf> {
             let children = sorted_names(&path).into_iter().map(|name| relative.join(name));
             pending.extend(children.filter(|child| !ignored.contains(child) && !is_generated(&source.join(child))));
         }
-        found.push(relative);
+        if path.extension().is_none_or(|ending| ending != "jar" && ending != "war") {
+            found.push(relative);
+        }
     }
     found
 }

@@ -472,6 +472,7 @@ impl Supervisor {
     fn start_service(&mut self, index: usize, world: &mut World) -> Result<(), RunError> {
         let state = &mut self.states[index];
         let service = state.spec(&self.project, index);
+        super::replay_mounts::remove_pid_files(&self.project.disks[service.machine], service, world);
         let started = world.start_container(service.machine, &service.container, &service.program);
         let program = started.map_err(|error| {
             RunError::Unavailable(format!("{} does not start: {}", service.name, tracer::setup_hint(&error)))

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::TcpStream;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Services that the run has started in a closed network. In a plan of commands each node is one.
 pub trait ServiceSandbox {
@@ -15,6 +15,20 @@ pub trait ServiceSandbox {
     /// # Errors
     /// If nothing listens there.
     fn connect(&mut self, service: &str, port: u16) -> Result<TcpStream, String>;
+
+    /// The files of a service that have the header of an SQLite database, by their paths on this machine.
+    /// Only the run's own files count.
+    fn database_files(&self, _service: &str) -> Vec<PathBuf> {
+        Vec::new()
+    }
+
+    /// Call it before one of those files is first opened, and after it or a file beside it was changed.
+    ///
+    /// # Errors
+    /// If the file cannot be taken out of its image.
+    fn announce_change(&mut self, _file: &Path) -> Result<(), String> {
+        Ok(())
+    }
 
     /// Saves the data to which a reset returns. Call it before the first request. Later calls do nothing.
     ///

@@ -15,7 +15,7 @@ use rustix::mount::{MountFlags, UnmountFlags};
 use super::model::InodeNumber;
 use super::model::cache::{DiskCache, SyncScope};
 use super::open_file::OpenFile;
-use crate::data::{DiskModel, MachineFaultStats, Options};
+use crate::data::{BYTECODE_FOLDER, DiskModel, MachineFaultStats, Options};
 use crate::ids::{NodeIndex, Pid};
 use crate::kernel::{FileId, file_id};
 use crate::process::Processes;
@@ -216,6 +216,7 @@ impl NodeDisk {
 
 impl Drop for NodeDisk {
     fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(self.folder().join(BYTECODE_FOLDER));
         if self.shared_memory.is_some() {
             let _ = rustix::mount::unmount(self.folder().join(SHARED_MEMORY), UnmountFlags::DETACH);
         }

@@ -1,5 +1,6 @@
 //! Finds the files in a node's folder whose creation the tracer has not seen.
 
+use std::io;
 use std::path::{Path, PathBuf};
 
 use log::debug;
@@ -13,12 +14,12 @@ use super::node_disk::{SHARED_MEMORY, TEMPORARY};
 use super::open_file::file_type;
 use super::owners::ROOT;
 use super::{Caller, DiskRequest, Storage};
-use crate::data::FileOwner;
+use crate::data::{BYTECODE_FOLDER, FileOwner};
 use crate::ids::NodeIndex;
 use crate::time::Clock;
 
 /// The names in a node's folder that are not on its disk.
-const SCRATCH_NAMES: [&str; 4] = [HIDDEN, SHARED_MEMORY, TEMPORARY, "log"];
+const SCRATCH_NAMES: [&str; 5] = [BYTECODE_FOLDER, HIDDEN, SHARED_MEMORY, TEMPORARY, "log"];
 
 /// The regular files of a disk, in the order of their real paths.
 pub(crate) type ScannedFiles = Vec<(PathBuf, InodeNumber)>;
@@ -33,6 +34,18 @@ impl Storage {
     /// Makes all that a node has written durable at once.
     pub fn make_durable(&mut self, node: NodeIndex, clock: &Clock) {
         self.settle(Caller::tracer(node, clock), node);
+    }
+
+    /// See [`World::adopt_change`](crate::World::adopt_change).
+    pub fn adopt_change(&mut self, path: &Path, clock: &Clock) -> io::Result<()> {
+        let Some(node) = self.disks.nodes().find(|node| path.starts_with(self.disks[*node].folder())) else {
+            return Ok(());
+        };
+        if self.initial.contains_key(&node) {
+            self.touch_initial(node, path)?;
+        }
+        self.make_durable(node, clock);
+        Ok(())
     }
 
     /// The disk of a node was emptied or replaced, or is about to be.

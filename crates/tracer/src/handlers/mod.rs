@@ -4,6 +4,7 @@
 //! A handler decodes its call, asks the parts that its signature names, and returns what happens to
 //! the thread. A call that has blocked is dispatched again, so a handler must be repeatable.
 
+pub(crate) mod bytecode;
 pub(crate) mod clocks;
 pub(crate) mod futex;
 pub(crate) mod identities;

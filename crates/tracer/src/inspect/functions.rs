@@ -15,6 +15,7 @@ use fault::Hold;
 
 use super::code_patches::{BreakpointSite, WritableCode};
 use super::holds::{ActiveHolds, FunctionId, HoldDraws, HoldPoint, LOCK, WAKE, call_group};
+use super::sqlite_locks::{self, SqliteLocks};
 use super::switch_sites::SwitchSites;
 use super::symbols::Module;
 use super::test_processes::TestProcesses;
@@ -71,6 +72,9 @@ pub(crate) struct FunctionBreakpoints {
     held_at: PerThread<Option<u64>>,
     /// For how long a thread is held when its system call returns.
     held_after_call: PerThread<Option<i64>>,
+    /// The same for a thread that must first release a mutex.
+    held_after_mutex: PerThread<Option<i64>>,
+    sqlite_locks: SqliteLocks,
     /// The breakpoints that the running thread has passed and a hold still needs.
     lifted: Vec<BreakpointSite>,
 }
@@ -244,6 +248,9 @@ impl FunctionBreakpoints {
         if !self.is_recording && !self.tests.is_recording && self.holds.is_empty() {
             return None;
         }
+        if let Some(span) = self.enter_call_of_sqlite(thread, now) {
+            return Some(span);
+        }
         let group = call_group(thread.request())?;
         if self.tests.contains(thread) {
             self.tests.reached.extend(self.tests.is_recording.then_some(HoldPoint::Call(group)));
@@ -257,6 +264,27 @@ impl FunctionBreakpoints {
         log::debug!("{thread}: is held for {span} ns at `{group}`");
         self.held_after_call[thread.id] = (!is_before).then_some(span);
         is_before.then_some(span)
+    }
+
+    fn enter_call_of_sqlite(&mut self, thread: &Thread, now: Time) -> Option<i64> {
+        let place = self.sqlite_locks.place_of(thread)?;
+        let (id, hold) = self.holds.at(thread.node, HoldPoint::Call(place))?;
+        let span = hold.draw_span(HoldPoint::Call(place), now)?;
+        self.holds.count_held(id, thread.node, now, span);
+        log::debug!("{thread}: is held for {span} ns at `{place}`");
+        if place == sqlite_locks::END {
+            self.held_after_mutex[thread.id] = Some(span);
+            return None;
+        }
+        Some(span)
+    }
+
+    /// Call it when a thread goes on after a call. If it is to be held once it has released a mutex, it runs
+    /// until then, and this returns the span or what has stopped it before.
+    pub fn run_past_mutex(&mut self, thread: &Thread, now: Time) -> Option<Result<i64, Stop>> {
+        let span = self.held_after_mutex[thread.id].take()?;
+        // With one thread the mutex needs no atomic instruction, and nobody waits for it.
+        Some(self.step_past_atomics(thread, 1, now).map(|_| span))
     }
 
     pub fn holds_after_call(&self, thread: ThreadId) -> bool {
@@ -274,6 +302,7 @@ impl FunctionBreakpoints {
     pub fn add_thread(&mut self, thread: ThreadId) {
         self.held_at.insert(thread, None);
         self.held_after_call.insert(thread, None);
+        self.held_after_mutex.insert(thread, None);
     }
 
     /// A child has copies of its parent's breakpoints.

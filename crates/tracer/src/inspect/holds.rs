@@ -7,6 +7,7 @@ use std::time::Duration;
 use base::{Rng, Seed, Time};
 use fault::Hold;
 
+use super::sqlite_locks;
 use super::symbols::Module;
 use crate::arch::{Request, nr};
 use crate::data::HoldStats;
@@ -32,7 +33,10 @@ pub(super) enum HoldPoint {
 pub(super) const LOCK: &str = "syscall:lock";
 pub(super) const WAKE: &str = "syscall:wake";
 
-const CALL_GROUPS: [(&str, &[i64]); 8] = [
+const CALL_GROUPS: [(&str, &[i64]); 10] = [
+    // No number of a call shows these two.
+    (sqlite_locks::WRITE, &[]),
+    (sqlite_locks::END, &[]),
     (LOCK, &[nr::SYS_flock, nr::SYS_fcntl, nr::SYS_semop, nr::SYS_semtimedop]),
     (WAKE, &[nr::SYS_futex, nr::SYS_kill]),
     ("syscall:rename", &[nr::SYS_rename, nr::SYS_renameat, nr::SYS_renameat2, nr::SYS_link, nr::SYS_linkat]),

@@ -14,6 +14,7 @@ mod holds;
 mod host_files;
 mod observer;
 mod output;
+mod sqlite_locks;
 pub(crate) mod stacks;
 mod switch_sites;
 mod symbols;

@@ -65,6 +65,7 @@ impl Network {
     /// Takes a port of the clients' node, which reaches every node and itself.
     fn client_addresses(&mut self, remote: SocketAddrV4) -> Option<Addresses> {
         let local_node = self.client_node;
+        let remote = self.topology.published_ports.get(&remote).copied().unwrap_or(remote);
         let remote = self.topology.forwarded(remote);
         let remote_node = self.topology.node_with(*remote.ip())?;
         let source = self.topology.interface_towards(local_node, *remote.ip())?.address.addr();

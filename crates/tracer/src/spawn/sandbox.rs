@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use super::container::{self, PID_BELOW_INIT};
 use super::host::USERS_WITH_CALLERS_HOME;
 use super::mounts::{Mount, add_project, mounts};
-use crate::data::{Container, HOME, Program, ProgramId};
+use crate::data::{BYTECODE_FOLDER, Container, HOME, Program, ProgramId};
 use crate::kernel::PidFd;
 use crate::process::ResourceLimits;
 use crate::project::ProjectPath;
@@ -66,6 +66,13 @@ impl Sandbox {
                 source.set_file_name(USERS_WITH_CALLERS_HOME);
             }
         }
+    }
+
+    /// Lets Python keep its compiled modules in the node's folder.
+    pub fn cache_bytecode(&mut self) {
+        let folder = PathBuf::from_iter([HOME, "nodes", &self.host, BYTECODE_FOLDER]);
+        self.environment.remove(&OsString::from("PYTHONDONTWRITEBYTECODE"));
+        self.environment.insert("PYTHONPYCACHEPREFIX".into(), folder.into());
     }
 
     /// Mounts the project at its fixed path, and writes that into the variables.

@@ -346,6 +346,15 @@ impl World {
         self.storage.make_durable(NodeIndex(node), &self.clock);
     }
 
+    /// Call it before the caller itself first opens a file of a node for writing, and after it has changed that
+    /// or a file beside it. All files of the node are then durable.
+    ///
+    /// # Errors
+    /// If the file cannot be taken out of its layer.
+    pub fn adopt_change(&mut self, path: &Path) -> io::Result<()> {
+        self.storage.adopt_change(path, &self.clock)
+    }
+
     /// As `sync` on every node, but it takes no time.
     pub fn sync_disks(&mut self) {
         self.storage.sync_at_once(&self.clock);

@@ -57,6 +57,7 @@ pub struct World {
     /// See [`World::isolate_from_checkout`].
     project_path: Option<ProjectPath>,
     project_files: Option<ProjectFiles>,
+    caches_bytecode: bool,
     python_hook: PythonHook,
 
     clock: Clock,
@@ -105,6 +106,7 @@ impl World {
             starts_tests_as_children: false,
             project_path: None,
             project_files: None,
+            caches_bytecode: false,
             python_hook: PythonHook::default(),
             clock: Clock::new(with_clients)?,
             timers: Timers::default(),

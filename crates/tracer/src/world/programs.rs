@@ -54,6 +54,13 @@ impl World {
         Ok(())
     }
 
+    /// From now on, Python outside containers keeps what it compiles in its node's
+    /// [`BYTECODE_FOLDER`](crate::BYTECODE_FOLDER), which ends with the world. Wherever Python has such a folder, it
+    /// still finds the modules that were installed with their bytecode.
+    pub fn cache_bytecode(&mut self) {
+        self.caches_bytecode = true;
+    }
+
     /// Gives the next programs other process ids than a new world does. The nodes' disks may have the
     /// pid files of an earlier one.
     pub fn skip_process_ids(&mut self) {
@@ -229,7 +236,10 @@ impl World {
         if let Some(inherited) = self.inherited.clone() {
             return self.child_sandbox(node, program, &inherited);
         }
-        let sandbox = self.sandbox_with(node, program, &Environment::new())?;
+        let mut sandbox = self.sandbox_with(node, program, &Environment::new())?;
+        if self.caches_bytecode {
+            sandbox.cache_bytecode();
+        }
         let is_of_clients = node == NodeIndex(self.client_node());
         Ok(if is_of_clients { sandbox } else { sandbox.with_pid(self.processes.ids[node].next()).leading_group() })
     }

@@ -125,8 +125,7 @@ impl World {
         }
         self.clock.allow_reads(self.scheduler[thread].repeat_budget.counter(self.clock.now()));
         let signal = self.scheduler.resume(thread);
-        ptrace::resume(self.processes[thread].tid, signal);
-        let stop = self.wait_past_breakpoints(thread);
+        let stop = self.run_own_code(thread, signal);
         let pause = self.scheduler[thread].repeat_budget.charge(self.clock.repeat_counter(), self.clock.now());
         let has_exited = matches!(stop, Some(Stop::Exited(_)));
         self.inspection.functions.restore(&self.processes[thread], has_exited);
@@ -139,6 +138,18 @@ impl World {
             self.scheduler.preempt(thread, self.clock.now() + pause);
         }
         self.follow_process_events();
+    }
+
+    /// Returns `None` if the thread is held or had to be interrupted.
+    fn run_own_code(&mut self, id: ThreadId, signal: Option<i32>) -> Option<Stop> {
+        let thread = &self.processes[id];
+        if signal.is_none()
+            && let Some(stepped) = self.inspection.functions.run_past_mutex(thread, self.clock.elapsed())
+        {
+            return stepped.map(|span| self.hold(id, span)).err();
+        }
+        ptrace::resume(thread.tid, signal);
+        self.wait_past_breakpoints(id)
     }
 
     /// Waits for a thread that runs its own code, and lets it pass the breakpoints at functions.

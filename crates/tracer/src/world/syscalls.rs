@@ -251,6 +251,9 @@ impl World {
     fn handle(&mut self, call: &mut Syscall) -> CallResult {
         open::simplify_openat2(call);
         self.inspection.host_files.note_call(call, self.project_path.as_ref());
+        if self.caches_bytecode {
+            crate::handlers::bytecode::fall_back_to_installed(call);
+        }
         if let Some(files) = &mut self.project_files {
             files.before_call(call, &mut self.storage)?;
         }
