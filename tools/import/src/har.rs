@@ -39,7 +39,7 @@ const MAX_THINK_S: u64 = 30;
 type Chain = Vec<Entry>;
 
 pub(crate) fn read(text: &str, options: &ImportOptions) -> Result<Draft, ImportError> {
-    let mut entries = entry::entries(text)?;
+    let mut entries = entry::entries(text, &mut |_| None)?;
     let origins = origins(&entries, options)?;
     let mut draft = Draft { main_origin: origins.first().cloned(), ..Draft::default() };
     draft.counts_entries = entry::counts_entries(text);

@@ -19,7 +19,7 @@ mod request;
 mod tests;
 mod toml;
 
-pub use har::recording::{RecordedExchange, read_recording};
+pub use har::recording::{RecordedExchange, RecordedTraffic, read_recording, read_traffic};
 pub use notes::{ImportError, Note, NoteKind};
 
 /// The largest file that is imported. A HAR file holds every response, images too.

@@ -23,6 +23,23 @@ pub(crate) fn har_entry(exchange: &TappedExchange) -> Value {
     })
 }
 
+/// Stands for the connections to a service that have another protocol. Proxies write a tunnel like this.
+pub(crate) fn unread_entry(protocol: &str, service: &str, started_ms: i64) -> Value {
+    json!({
+        "startedDateTime": format!("{:.3}", jiff::Timestamp::from_millisecond(started_ms).unwrap_or_default()),
+        "time": 0,
+        "request": {
+            "method": "CONNECT", "url": format!("http://{service}"), "httpVersion": "", "headers": [], "cookies": [],
+            "queryString": [], "headersSize": -1, "bodySize": -1,
+        },
+        "response": no_response(),
+        "cache": {},
+        "timings": { "send": 0, "wait": 0, "receive": 0 },
+        "_service": service,
+        "_unreadProtocol": protocol,
+    })
+}
+
 fn request(message: &TappedMessage) -> Value {
     let [method, target, version] = message.start_line();
     let host = message.header("host").unwrap_or("localhost");

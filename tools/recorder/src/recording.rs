@@ -1,12 +1,14 @@
 //! The recording that all connections share.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use base::thread::lock;
+use serde_json::Value;
 
-use crate::entry::har_entry;
+use crate::entry::{har_entry, unread_entry};
 use crate::har_file::HarFile;
 use crate::tap::{MAX_BODY_BYTES, TappedExchange};
 
@@ -24,12 +26,17 @@ pub struct RecordingCounts {
     pub writes: usize,
 }
 
+#[derive(Default)]
 struct RecordingState {
     /// `None` once the recording has ended.
     file: Option<HarFile>,
     max_bytes: usize,
     counts: RecordingCounts,
     warnings: Vec<String>,
+    /// The protocols that were passed on unread, each with its service.
+    unread: BTreeSet<(&'static str, String)>,
+    /// Their entries wait for the first request, so that they alone replace no earlier recording.
+    waiting: Vec<Value>,
 }
 
 impl Recording {
@@ -39,7 +46,7 @@ impl Recording {
     /// If the file cannot be written, or must not be replaced.
     pub fn create(path: &Path, max_bytes: usize) -> io::Result<Recording> {
         let file = Some(HarFile::create(path)?);
-        let state = RecordingState { file, max_bytes, counts: RecordingCounts::default(), warnings: Vec::new() };
+        let state = RecordingState { file, max_bytes, ..RecordingState::default() };
         Ok(Recording(Arc::new(Mutex::new(state))))
     }
 
@@ -58,28 +65,51 @@ impl Recording {
         lock(&self.0).file = None;
     }
 
-    pub(crate) fn add(&self, exchange: &TappedExchange, service: &str) {
+    pub(crate) fn add(&self, exchange: &TappedExchange, service: &str, client_port: u16) {
         // Held while encoding too, so that only one body at a time is decompressed in memory.
         let mut state = lock(&self.0);
-        if let Err(reason) = state.append(exchange, service) {
-            state.file = None;
-            state.warnings.push(format!("the recording has stopped, and lacks all later requests: {reason}"));
+        let mut entry = har_entry(exchange);
+        entry["_service"] = service.into();
+        entry["connection"] = client_port.to_string().into();
+        if state.append(&entry) {
+            state.count(exchange);
+        }
+        state.append_waiting();
+    }
+
+    /// Notes a connection that is not HTTP/1.x, for the user and for the search.
+    pub(crate) fn add_unread(&self, protocol: &'static str, service: &str, now_ms: i64) {
+        let mut state = lock(&self.0);
+        if state.unread.insert((protocol, service.into())) {
+            state.warnings.push(format!("{protocol} to `{service}` is passed on, but neither recorded nor tested"));
+            state.waiting.push(unread_entry(protocol, service, now_ms));
+            state.append_waiting();
         }
     }
 }
 
 impl RecordingState {
-    fn append(&mut self, exchange: &TappedExchange, service: &str) -> Result<(), String> {
+    fn append_waiting(&mut self) {
+        if self.counts.requests > 0 {
+            std::mem::take(&mut self.waiting).iter().for_each(|entry| _ = self.append(entry));
+        }
+    }
+
+    /// Returns false if the recording has ended, or ends now.
+    fn append(&mut self, entry: &Value) -> bool {
+        if let Err(reason) = self.try_append(&entry.to_string()) {
+            self.file = None;
+            self.warnings.push(format!("the recording has stopped, and lacks all later requests: {reason}"));
+        }
+        self.file.is_some()
+    }
+
+    fn try_append(&mut self, entry: &str) -> Result<(), String> {
         let Some(file) = &mut self.file else { return Ok(()) };
-        let mut entry = har_entry(exchange);
-        entry["_service"] = service.into();
-        let entry = entry.to_string();
-        if file.size_with(&entry) > self.max_bytes {
+        if file.size_with(entry) > self.max_bytes {
             return Err(format!("it has reached its limit of {} MiB", self.max_bytes >> 20));
         }
-        file.append(&entry).map_err(|error| base::io_error::explain(&error).to_string())?;
-        self.count(exchange);
-        Ok(())
+        file.append(entry).map_err(|error| base::io_error::explain(&error).to_string())
     }
 
     fn count(&mut self, exchange: &TappedExchange) {

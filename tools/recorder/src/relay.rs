@@ -59,16 +59,23 @@ impl RecordingRelay {
         server.set_nodelay(true)?;
         client.set_nodelay(true)?;
         let tap = Mutex::new(HttpTap::default());
+        let port = client.peer_addr()?.port();
         base::thread::scope(|scope| {
-            scope.spawn(|| copy(client, &server, |bytes| self.record(&lock(&tap).client_sent(bytes, now_ms()))));
-            copy(&server, client, |bytes| self.record(&lock(&tap).server_sent(bytes, now_ms())));
+            scope.spawn(|| {
+                copy(client, &server, |bytes| self.record(&tap, port, |tap| tap.client_sent(bytes, now_ms())))
+            });
+            copy(&server, client, |bytes| self.record(&tap, port, |tap| tap.server_sent(bytes, now_ms())));
         });
         Ok(())
     }
 
-    fn record(&self, exchanges: &[TappedExchange]) {
-        for exchange in exchanges {
-            self.recording.add(exchange, &self.upstream.service);
+    fn record(&self, tap: &Mutex<HttpTap>, client_port: u16, read: impl FnOnce(&mut HttpTap) -> Vec<TappedExchange>) {
+        let tap = &mut *lock(tap);
+        for exchange in read(tap) {
+            self.recording.add(&exchange, &self.upstream.service, client_port);
+        }
+        if let Some(protocol) = tap.take_unread_protocol() {
+            self.recording.add_unread(protocol, &self.upstream.service, now_ms());
         }
     }
 }

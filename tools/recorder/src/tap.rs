@@ -11,6 +11,8 @@ pub(crate) const MAX_BODY_BYTES: usize = 32 << 20;
 const MAX_PENDING_BYTES: usize = 2 * MAX_BODY_BYTES;
 const MAX_PENDING_REQUESTS: usize = 1024;
 const MAX_UNPARSED_BYTES: usize = 1 << 20;
+/// What the clients of other protocols of the web begin with.
+const FIRST_BYTES: [(&[u8], &str); 2] = [(b"\x16\x03", "TLS"), (b"PRI * HTTP/2", "HTTP/2")];
 
 /// A request with its response. Times count from the Unix epoch.
 pub(crate) struct TappedExchange {
@@ -36,6 +38,8 @@ pub(crate) struct HttpTap {
     pending: VecDeque<TappedExchange>,
     /// The rest of the connection is not HTTP/1.x.
     is_opaque: bool,
+    /// What it is instead, if we know that, until that is taken.
+    unread_protocol: Option<&'static str>,
 }
 
 impl HttpTap {
@@ -57,6 +61,11 @@ impl HttpTap {
         self.take_ended()
     }
 
+    /// Once: the name of the protocol, if the connection has turned out to be TLS, HTTP/2 or WebSocket.
+    pub fn take_unread_protocol(&mut self) -> Option<&'static str> {
+        self.unread_protocol.take()
+    }
+
     fn read_requests(&mut self, now_ms: i64) -> Result<(), String> {
         loop {
             if let Some(last) = self.pending.back_mut() {
@@ -64,6 +73,10 @@ impl HttpTap {
                 if !last.request.is_complete() {
                     return Ok(());
                 }
+            }
+            if let Some((_, protocol)) = FIRST_BYTES.iter().find(|(bytes, _)| self.from_client.starts_with(bytes)) {
+                self.unread_protocol = Some(protocol);
+                return Err(format!("it is {protocol}"));
             }
             let Some(start) = RequestStart::read(&self.from_client)? else { return Ok(()) };
             let request = TappedMessage::new(&self.from_client[..start.head.length], start.body);
@@ -75,6 +88,11 @@ impl HttpTap {
     fn read_responses(&mut self, now_ms: i64) -> Result<(), String> {
         for exchange in self.pending.iter_mut().filter(|exchange| !exchange.is_answered()) {
             exchange.ended_ms = now_ms;
+            if exchange.response.is_none() && self.from_server.starts_with(b"HTTP/1.1 101") {
+                let upgrade = exchange.request.header("upgrade").unwrap_or_default();
+                self.unread_protocol = Some(if upgrade.starts_with("h2") { "HTTP/2" } else { "WebSocket" });
+                return Err("it has switched protocols".into());
+            }
             exchange.read_response(&mut self.from_server)?;
             if !exchange.is_answered() {
                 break;

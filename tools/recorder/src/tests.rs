@@ -58,7 +58,7 @@ fn the_file_is_always_valid_and_stops_at_its_limit() {
     let recording = Recording::create(&path, 2000).unwrap();
     assert!(Recording::create(&path, 2000).is_err());
     for exchange in exchanges(&"GET / HTTP/1.1\n\n".repeat(9), 1000) {
-        recording.add(&exchange, "app");
+        recording.add(&exchange, "app", 1);
         let bytes = std::fs::read(&path).unwrap();
         let har: Value = serde_json::from_slice(&bytes).unwrap();
         assert_eq!(har["log"]["entries"].as_array().unwrap().len(), recording.counts().requests);

@@ -38,7 +38,16 @@ pub(super) struct Entry {
     pub omits_cookies: bool,
     /// Its preflight has announced `Authorization`.
     pub needs_authorization: bool,
+    /// What the file calls its TCP connection.
+    pub connection: String,
+    /// Where our recorder has passed it on, like `app:8000`.
+    pub service: String,
+    /// If it stands for a connection that our recorder could not read, the protocol of that.
+    pub unread_protocol: String,
 }
+
+/// Returns the content of a file that belongs to a HAR file, by its name.
+pub(super) type ReadAttachment<'a> = &'a mut dyn FnMut(&str) -> Option<Vec<u8>>;
 
 /// Who answered a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -84,15 +93,16 @@ pub(super) fn counts_entries(text: &str) -> bool {
 }
 
 /// The entries in order of time.
-pub(super) fn entries(text: &str) -> Result<Vec<Entry>, ImportError> {
+pub(super) fn entries(text: &str, attachment: ReadAttachment<'_>) -> Result<Vec<Entry>, ImportError> {
     let help = "in the browser's network panel, choose \"Save all as HAR\" or \"Export HAR\"";
-    let json: Json = serde_json::from_str(text).map_err(|error| {
+    let mut json: Json = serde_json::from_str(text).map_err(|error| {
         let help = if error.is_eof() { "the file is cut off: save it again" } else { help };
         ImportError::new(error.line(), format!("the file is not JSON: {error}"), help)
     })?;
-    let Some(entries) = json["log"]["entries"].as_array() else {
+    let Some(entries) = json.pointer_mut("/log/entries").and_then(Json::as_array_mut) else {
         return Err(ImportError::new(1, "this JSON is no HAR file: it has no `log.entries`", help));
     };
+    entries.iter_mut().for_each(|entry| embed_attachments(entry, attachment));
     // Inside a string the quotes would be escaped, so these are keys.
     let (index, start) = (LineIndex::new(text), Regex::new(r"^\s*:\s*\{").expect("a valid pattern"));
     let keys = text.match_indices("\"request\"").filter(|(at, key)| start.is_match(&text[at + key.len()..]));
@@ -110,6 +120,22 @@ pub(super) fn entries(text: &str) -> Result<Vec<Entry>, ImportError> {
     pair_preflights(&mut entries);
     inherit_resource_types(&mut entries);
     Ok(entries)
+}
+
+/// Playwright may keep each body in a file of its own.
+fn embed_attachments(entry: &mut Json, attachment: ReadAttachment<'_>) {
+    let is_media = ["image/", "font/", "video/"]
+        .iter()
+        .any(|it| string(&entry["response"]["content"]["mimeType"]).starts_with(it));
+    let places = ["/request/postData"].into_iter().chain((!is_media).then_some("/response/content"));
+    for place in places {
+        if let Some(body) = entry.pointer_mut(place)
+            && let Some(bytes) = body["_file"].as_str().and_then(&mut *attachment)
+        {
+            body["text"] = base64::engine::general_purpose::STANDARD.encode(bytes).into();
+            body["encoding"] = "base64".into();
+        }
+    }
 }
 
 /// A service worker's own request is a `fetch`, whatever the page has asked it for.
@@ -194,11 +220,15 @@ impl Entry {
         let has_size = response["content"]["size"].as_i64().is_some_and(|size| size != 0);
         // A browser's provisional headers lack what its network layer adds.
         let is_whole = !lacks_header && request.header("accept-encoding").is_some();
+        let had_body = has_bytes(&sent["bodySize"]) || sent["postData"]["_file"].is_string();
         Some(Entry {
+            connection: string(&json["connection"]),
+            service: string(&json["_service"]),
+            unread_protocol: string(&json["_unreadProtocol"]),
             omits_cookies: is_whole && sent_cookies.is_empty(),
             sent_cookies,
             responder: Responder::Server,
-            had_body: has_bytes(&sent["bodySize"]) && matches!(&*request.method, "POST" | "PUT" | "PATCH"),
+            had_body: had_body && matches!(&*request.method, "POST" | "PUT" | "PATCH"),
             lacks_header,
             needs_authorization: false,
             raw_body: content_bytes(&sent["postData"]),

@@ -1,5 +1,7 @@
 //! A recording as plain requests and responses, for tools that replay it themselves.
 
+use std::collections::BTreeSet;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
@@ -44,6 +46,20 @@ pub struct RecordedExchange {
     pub content: String,
     /// Whether the file lacks that body.
     pub lacks_content: bool,
+    /// What the file calls its TCP connection; empty if it does not say.
+    pub connection: String,
+    /// Where assize's recorder has passed it on, like `app:8000`; empty in other files.
+    pub service: String,
+}
+
+/// All that a HAR file says about the traffic.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct RecordedTraffic {
+    /// Those of [`read_recording`].
+    pub exchanges: Vec<RecordedExchange>,
+    /// The connections that have none, like `WebSocket to app:8000`.
+    pub left_out: BTreeSet<String>,
 }
 
 /// The requests of a HAR file that a server has answered, in order of time, without assets and streams.
@@ -51,16 +67,38 @@ pub struct RecordedExchange {
 /// # Errors
 /// If the text is no HAR file, or too large.
 pub fn read_recording(text: &str) -> Result<Vec<RecordedExchange>, ImportError> {
+    Ok(read_traffic(text, &mut |_| None)?.exchanges)
+}
+
+/// Like [`read_recording`]. `attachment` gets the name of each file that has a body, as Playwright saves them.
+///
+/// # Errors
+/// If the text is no HAR file, or too large.
+pub fn read_traffic(
+    text: &str,
+    attachment: &mut dyn FnMut(&str) -> Option<Vec<u8>>,
+) -> Result<RecordedTraffic, ImportError> {
     if text.len() > MAX_INPUT_BYTES {
         return Err(ImportError::too_large(MAX_INPUT_BYTES));
     }
-    let mut entries = entry::entries(text.trim_start_matches('\u{feff}'))?;
+    let mut entries = entry::entries(text.trim_start_matches('\u{feff}'), attachment)?;
+    let left_out = entries.iter().filter_map(unread_connection).collect();
     let of_first_page = origins(&entries, &ImportOptions::default())?.pop().unwrap_or_default();
     resolve_service_workers(&mut entries);
     entries.retain(can_be_replayed);
     let origin = normalized(&application_origin(&entries, of_first_page));
     let chains = Vec::from_iter(entries.into_iter().map(|entry| vec![entry]));
-    Ok((0..chains.len()).map(|index| exchange(&chains[index][0], &chains[..index], &origin)).collect())
+    let exchanges = (0..chains.len()).map(|index| exchange(&chains[index][0], &chains[..index], &origin)).collect();
+    Ok(RecordedTraffic { exchanges, left_out })
+}
+
+fn unread_connection(entry: &Entry) -> Option<String> {
+    if !entry.unread_protocol.is_empty() {
+        return Some(format!("{} to {}", entry.unread_protocol, entry.service));
+    }
+    let url = url::Url::parse(&entry.url).ok()?;
+    let is_web_socket = matches!(url.scheme(), "ws" | "wss") || entry.status == 101;
+    is_web_socket.then(|| format!("WebSocket to {}", &url[url::Position::BeforeHost..url::Position::AfterPort]))
 }
 
 fn can_be_replayed(entry: &Entry) -> bool {
@@ -98,6 +136,8 @@ fn exchange(entry: &Entry, earlier: &[Chain], origin: &str) -> RecordedExchange 
         response_head: response_head(entry),
         content: entry.content.clone(),
         lacks_content: entry.lacks_content,
+        connection: entry.connection.clone(),
+        service: entry.service.clone(),
     };
     if entry.raw_body.is_empty() || has_lost_upload(entry) {
         rebuild_body(&mut exchange, entry, earlier);
