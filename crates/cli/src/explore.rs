@@ -12,13 +12,15 @@ use std::time::Duration;
 use base::units::parse_duration;
 use clap::Args;
 use explore::Exploration;
-use run::PlanSource;
+use run::{PlanSource, Stop};
 use runner::folder::shell_word;
 
 use self::openapi::SearchPlan;
 use self::output::{SearchView, print_summary};
 use crate::arguments::{Setting, setting};
 use crate::exit::{CliResult, Exit, exit_of, stop_on_signals, usage};
+use crate::run::RunOptions;
+use crate::run::record::{self, AfterRecording};
 
 pub const HELP: &str = "\
 The plan needs no fault schedule. Each seed draws its own faults, latencies, client timeouts and workload. Other runs \
@@ -35,6 +37,7 @@ Examples:
   assize explore -- cargo test --lib
   assize explore compose.yaml -- go test ./...
   assize explore compose.yaml --har walk.har
+  assize explore compose.yaml --record e2e.har -- npx playwright test
   assize explore compose.yaml --openapi /openapi.json
   assize explore http://127.0.0.1:8000 --openapi openapi.json --set api.token=TOKEN
   assize explore store.toml --for 10m
@@ -48,9 +51,13 @@ pub struct ExploreOptions {
     /// with `--openapi` a server's URL
     #[arg(required_unless_present = "command")]
     plan: Option<String>,
-    /// A test command, which is run until it fails
-    #[arg(last = true, conflicts_with_all = ["har", "openapi", "spark"])]
+    /// A test command, which is run until it fails, or else recorded
+    #[arg(last = true, conflicts_with_all = ["openapi", "spark"])]
     command: Vec<String>,
+    /// Record the requests of the command in this file, and then search as with `--har`. The command gets the
+    /// address in `BASE_URL`
+    #[arg(long, value_name = "FILE", requires_all = ["plan", "command"], conflicts_with = "real_time")]
+    record: Option<String>,
     /// Replay a recording, and send its writes at once and with faults; can be repeated, also with an edited API
     /// file (`.toml`)
     #[arg(long, value_name = "FILE",  conflicts_with_all = ["openapi", "spark"])]
@@ -100,8 +107,15 @@ pub struct ExploreOptions {
     json: bool,
 }
 
-pub fn command(options: ExploreOptions) -> CliResult {
-    let stop = stop_on_signals()?;
+pub fn command(mut options: ExploreOptions) -> CliResult {
+    let stop = match options.record.take() {
+        Some(har) => record_command(har, &mut options)?,
+        None if options.har.is_empty() || options.command.is_empty() => stop_on_signals()?,
+        None => return Err(usage("`--har` cannot be used with a command; to record that, add `--record FILE`")),
+    };
+    if stop.is_set() {
+        return Ok(Exit::Interrupted);
+    }
     let (SearchPlan { name, text, mut set }, passed_plain_run) = match &options.plan {
         Some(target) => (search_plan(target, &options)?, None),
         None => command_plan::alone(&options, &stop)?,
@@ -139,10 +153,31 @@ pub fn command(options: ExploreOptions) -> CliResult {
     Ok(if stop.is_set() && summary.failed == 0 { Exit::Interrupted } else { exit_of(summary.exit_code()) })
 }
 
+/// Puts the recording in the place of the command. A search that is resumed has its recording already.
+fn record_command(har: String, options: &mut ExploreOptions) -> CliResult<Stop> {
+    /// The sections that only the plan of the search has.
+    const OF_SEARCH: [&str; 4] = ["api.", "client.", "explore.", "virtual."];
+    let command = std::mem::take(&mut options.command);
+    options.har.insert(0, har);
+    let target = options.plan.as_deref().expect("`--record` requires it");
+    har::refuse_running_server(target)?;
+    if options.resume.is_some() {
+        return stop_on_signals();
+    }
+    let mut run = RunOptions {
+        set: options.set.clone(),
+        runs: options.runs.clone(),
+        json: options.json,
+        ..RunOptions::default()
+    };
+    run.set.retain(|(key, _)| !OF_SEARCH.iter().any(|section| key.starts_with(section)));
+    record::record(target, &command, options.har[0].as_ref(), &run, AfterRecording::Search)
+}
+
 fn search_plan(target: &str, options: &ExploreOptions) -> CliResult<SearchPlan> {
     match &options.openapi {
         Some(description) => openapi::plan(target, description),
-        None if !options.har.is_empty() => har::plan(target, &options.har),
+        None if !options.har.is_empty() => har::plan(target, &options.har, options.resume.as_deref()),
         None if !options.command.is_empty() => command_plan::with_services(target, options),
         None if openapi::is_url(target) || openapi::is_compose_file(target) => Err(usage(
             "to search without a plan, add `--har FILE`, `--openapi FILE` or `-- COMMAND`; \

@@ -4,12 +4,14 @@
 //!
 //! - `schedule`: how the requests of one execution are sent. `calls`: the calls that it may aim at.
 //! - `timings` and `faults` choose the schedules of a test.
+//! - `limits`: finds the state in which one more write fits, and compares whole visits there.
 //! - `confirmation`: gives a wrong outcome time to come right, and compares it with careful serial runs.
 //! - `shared_start`: lets the serial runs of a suspect share the start of its trial.
 
 pub(crate) mod calls;
 mod confirmation;
 pub(crate) mod faults;
+pub(crate) mod limits;
 pub(crate) mod schedule;
 mod shared_start;
 #[cfg(test)]
@@ -21,7 +23,7 @@ use std::time::Duration;
 
 use base::Rng;
 
-use self::calls::AimedFault;
+use self::calls::{AimedFault, CallEffect};
 use self::confirmation::{Decision, Sighting};
 use self::faults::FailureModel;
 use self::schedule::Schedule;
@@ -54,6 +56,16 @@ pub(crate) trait Subject {
     /// Reads what the users see. That may change the state, so it comes last.
     async fn read_pages(&mut self, _execution: &mut Execution) -> Sent<()> {
         Ok(())
+    }
+
+    /// The nodes whose database is SQLite, which no call shows.
+    fn sqlite_nodes(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Whether a poller or a worker finishes the request, so that its calls get faults too.
+    fn has_workers(&self) -> bool {
+        false
     }
 
     /// From now on, an undo takes the place of each new start. Returns false if nothing can be undone.
@@ -167,6 +179,11 @@ impl<S: Subject> Engine<S> {
         // An undo destroys a trial, so the noise must be known before. A start costs more than a needless wait.
         let count = if self.pacing.reset == Reset::Undo { 2 } else { 1 };
         self.run_in_turn(&self.rules.kind.whole_orders(), count).await?;
+        for node in self.subject.sqlite_nodes() {
+            for index in 0..if thoroughness.is_symmetric { 1 } else { 2 } {
+                self.try_holds_at_sqlite(&node, index).await?;
+            }
+        }
         let timings = timings::draw(&self.model, self.pacing.reset, thoroughness, rng);
         self.try_all(timings.into_iter().map(Schedule::AtOnce).collect()).await
     }
@@ -174,7 +191,11 @@ impl<S: Subject> Engine<S> {
     /// Sends the request with a fault at each of its calls.
     pub async fn test_faults(&mut self, allowed: &FailureModel, rng: &mut Rng) -> Sent<()> {
         self.run_in_turn(&[ONCE.into()], 2).await?;
-        let faults = faults::draw(&self.model, allowed, rng)?;
+        let mut faults = faults::draw(&self.model, allowed, rng)?;
+        if self.subject.has_workers() {
+            self.run_in_turn(&[NEVER.into()], 1).await?;
+            faults.extend(faults::draw_for_workers(&self.model, self.pacing.lag, allowed));
+        }
         if !faults.is_empty() && !self.model.runs[0].state.is_of_rows() {
             self.run_in_turn(&[NEVER.into()], 1).await?;
         }
@@ -194,13 +215,28 @@ impl<S: Subject> Engine<S> {
         self.judge(&self.model).has_state_of(trial, orders)
     }
 
+    /// Only a hold that misses shows how many commits the request has.
+    async fn try_holds_at_sqlite(&mut self, node: &str, index: usize) -> Sent<()> {
+        let first_hits = self.report.hits.len();
+        for timing in timings::at_sqlite_commits(&self.model, node, index) {
+            let hits = self.report.hits.len();
+            self.try_all(vec![Schedule::AtOnce(timing)]).await?;
+            if self.report.hits.len() == hits {
+                break;
+            }
+        }
+        let has_several_commits = self.report.hits.len() > first_hits + 1;
+        let in_turns = has_several_commits.then(|| Schedule::AtOnce(timings::in_turns_at_sqlite(node, index)));
+        self.try_all(Vec::from_iter(in_turns)).await
+    }
+
     async fn try_all(&mut self, schedules: Vec<Schedule>) -> Sent<()> {
         for schedule in schedules {
-            self.try_schedule(schedule, Sighting::First).await?;
             // A suspect may yet be cleared, so it must not keep the others from their turn.
             if !self.report.violations.is_empty() && self.pacing.reset != Reset::Undo {
                 break;
             }
+            self.try_schedule(schedule, Sighting::First).await?;
         }
         Ok(())
     }
@@ -244,7 +280,14 @@ impl<S: Subject> Engine<S> {
     async fn send_trial(&mut self, schedule: &mut Schedule) -> Sent<Execution> {
         let mut trial = self.subject.prepare().await?;
         self.subject.send(&mut trial, schedule).await?;
+        // A hold counts the commits of the whole node, so it may have met the other request.
+        if let Some((index, AimedFault { effect: CallEffect::Hold(span), .. })) = schedule.fault()
+            && trial.responses[index].took < *span
+        {
+            trial.fault = None;
+        }
         if trial.fault.is_some() {
+            trial.has_worker_fault = schedule.fault().is_some_and(|(_, fault)| fault.call.is_of_worker);
             self.report.hits.extend(schedule.fault().map(|(index, fault)| (index, fault.clone())));
         }
         if matches!(self.judge(&SerialModel::default()).verdict(&trial), Verdict::Undecided(NOT_HIT)) {

@@ -24,7 +24,7 @@ pub const EXTENSION: Extension = {
     extension.script = Some(|settings, input| Some(script::start(settings.get::<ApiSettings>()?.clone(), input)));
     extension.hook = Some(|input| {
         let settings = input.settings.get::<ApiSettings>()?;
-        let may_aim = settings.has_services && (settings.names_operations() || settings.tests_while_learning);
+        let may_aim = settings.nodes > 1 && (settings.names_operations() || settings.tests_while_learning);
         let needs_hook = may_aim || !settings.restarts.is_empty() || settings.token_command.is_some();
         (needs_hook || settings.has_recording() || settings.is_virtual).then(|| settings.hook.start())
     });

@@ -4,6 +4,7 @@
 //! - `read`, `write`: the TOML.
 //! - `recording`: the file for a recording, which has steps instead.
 
+pub(crate) mod limits;
 mod read;
 pub(crate) mod recording;
 pub(crate) mod template;

@@ -6,8 +6,8 @@ use crate::engine::schedule::FirstTrial;
 use crate::file::recording::RecordingFile;
 use crate::judging::pages;
 use crate::recording::browsers::Browsers;
-use crate::recording::mismatch;
 use crate::recording::source::Recording;
+use crate::recording::{mismatch, polling, second_user};
 
 /// Reads a text as an API file, as a trial, and as a HAR file whose steps each get the next one's response.
 #[doc(hidden)]
@@ -15,9 +15,13 @@ pub fn replay_offline(text: &str) {
     drop(RecordingFile::parse("api.toml", text).map(|file| file.to_toml()));
     drop(FirstTrial::from_json(text));
     let recording = Recording::from_exchanges(Vec::from_iter(import::read_recording(text)));
+    drop(polling::awaited_responses(&recording));
+    drop(recording.steps_of_login_service());
     let mut browsers = Browsers::new(&recording);
     for (index, (step, next)) in recording.steps.iter().zip(recording.steps.iter().cycle().skip(1)).enumerate() {
         assert_eq!(step.request.with_values(&mut |_, _| None), step.request);
+        let fields = Vec::from_iter(step.request.values().into_iter().map(|(context, _)| context.name));
+        second_user::invented_values(&recording, index, &fields).iter().for_each(|it| assert_ne!(it.text, it.recorded));
         browsers.fill(step, None, Time::ZERO);
         browsers.learn(index, step, &next.response);
         pages::has_same_outcome(&next.response, &step.response);

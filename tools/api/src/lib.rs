@@ -52,5 +52,5 @@ pub use record::ledger::{TestEnd, TestLedger, TestName, UntestedWrite};
 pub use record::restart::RestartOutcome;
 pub use record::suspect::ApiSuspect;
 pub use record::{ApiFinding, ApiRecord, CallHit};
-pub use recording::source::recorded_origin;
+pub use recording::origins::{RecordedOrigin, recorded_origin, recorded_origins};
 pub use settings::ApiSettings;

@@ -13,3 +13,4 @@ pub(crate) mod logs;
 pub(crate) mod recorded_finding;
 mod reproducer;
 mod row_lines;
+pub(crate) mod visit_finding;

@@ -1,6 +1,8 @@
 //! A recording as a source of requests. Nothing here sends any.
 //!
-//! - `source`: reads HAR files into steps, and tells their users apart.
+//! - `har_file`: reads one file. `origins`: where its requests went.
+//! - `source`: makes steps of those, and tells their users and tests apart.
+//! - `polling`: the reads for which the client has waited.
 //! - `request`: the values in a request, and how to replace them.
 //! - `correlation`: which live token or id stands for a recorded one.
 //! - `browsers`: the cookies and values of the users of one replay.
@@ -9,7 +11,10 @@
 
 pub(crate) mod browsers;
 pub(crate) mod correlation;
+mod har_file;
 pub(crate) mod mismatch;
+pub(crate) mod origins;
+pub(crate) mod polling;
 pub(crate) mod request;
 pub(crate) mod second_user;
 pub(crate) mod source;

@@ -3,6 +3,9 @@
 //! - `replay`: sends the steps in their order, and goes back to an earlier state.
 //! - `watching`: the first replay. From that, `learning` finds the writes and their partners, and `compared`
 //!   the tables and keys that are the state.
+//! - `ownership`: what the rows show to be a user's own. `lockstep`: the second user's way through the steps.
+//! - `quantities`: the numbers that may be limits. `single_use`: the tokens that may be for one use.
+//! - `visits`: whole visits and repeated writes, by which the engine finds a limit.
 //! - `subject`: one or two steps as the subject of the trial engine. `pages`: what their users then see.
 //!
 //! An undo leaves the caches inside a process as they are. So a wrong state after an undo is only a
@@ -10,7 +13,12 @@
 
 mod compared;
 pub(crate) mod learning;
+mod lockstep;
+mod ownership;
 mod pages;
+mod quantities;
 pub(crate) mod replay;
+mod single_use;
 pub(crate) mod subject;
+pub(crate) mod visits;
 mod watching;

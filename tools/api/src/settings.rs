@@ -34,6 +34,9 @@ pub struct ApiSettings {
     pub(crate) source: ApiSource,
     /// The HAR files.
     pub(crate) recordings: Vec<String>,
+    /// The hosts in `client.routes`.
+    pub(crate) routed_hosts: Vec<String>,
+    pub(crate) has_saved_start: bool,
     pub(crate) trial: Option<FirstTrial>,
     pub(crate) base_path: String,
     pub(crate) server: TestedServer,
@@ -57,8 +60,8 @@ pub struct ApiSettings {
     pub(crate) is_attached: bool,
     /// Whether it runs already, and not on loopback.
     pub(crate) is_remote: bool,
-    /// Whether the system has several nodes, which may call each other.
-    pub(crate) has_services: bool,
+    /// How many the system has.
+    pub(crate) nodes: usize,
     /// There a hook can reach the database.
     pub(crate) is_virtual: bool,
 }
@@ -145,6 +148,10 @@ impl ApiSettings {
         if !recordings.is_empty() && !is_virtual {
             source = ApiSource::Unusable(NOT_ISOLATED.into());
         }
+        let routes: Vec<Vec<String>> = input.root.section("client").get("routes").unwrap_or_default();
+        if !routes.is_empty() && recordings.is_empty() {
+            input.root.section("client").error("routes", "only a recording has routes", "take them out");
+        }
         let trial = read_trial(api);
         let mut calls = CallSettings::from_plan(&api.section("calls"));
         // A fix may move the call. Other faults than the saved one may be outside the failure model.
@@ -172,7 +179,9 @@ impl ApiSettings {
             is_remote,
             is_virtual,
             ids: read_ids(&api.section("ids")),
-            has_services: input.system?.nodes() > 1,
+            nodes: input.system?.nodes(),
+            routed_hosts: routes.into_iter().filter_map(|route| route.into_iter().next()).collect(),
+            has_saved_start: is_virtual && input.root.section("virtual").get("saved_start").unwrap_or(false),
             calls,
             restarts: api.get("restarts").unwrap_or_default(),
         })
@@ -306,7 +315,7 @@ pub(crate) const SECTION: Section = Section {
     fields: &[
         field("openapi", "text", "none", "an OpenAPI file, or else the path at which the application serves it"),
         field("har", "list of paths", "none", "the HAR files of [a recording](recordings.md), in place of `openapi`"),
-        field("trial", "text", "none", "with `har`: the trial to confirm without any undo. A search fills this in"),
+        field("trial", "text", "none", "with `har`: the trial to send before any undo. A search fills this in"),
         field("base_path", "text", "none", "goes in front of the paths of `openapi` that do not begin with it"),
         field("file", "a file", "none", "an [API file](api.md#the-api-file), which replaces `openapi`"),
         field("text", "text", "none", "the text of an API file, as a saved failure has it; `file` replaces it"),

@@ -124,6 +124,11 @@ impl Case {
         self.settings.contains_key(PAIRS) || self.settings.contains_key(BROKEN_OPERATIONS)
     }
 
+    /// The steps or operations of each pair, and each one that gets faults.
+    pub(crate) fn tests(&self) -> Vec<Vec<String>> {
+        self.pairs().into_iter().chain(self.broken_operations().into_iter().map(|name| vec![name])).collect()
+    }
+
     pub(crate) fn set_suspect(&mut self, suspect: &ApiSuspect) {
         if suspect.operations.len() == 1 {
             self.set_broken_operations(&suspect.operations);

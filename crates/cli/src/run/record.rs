@@ -27,6 +27,25 @@ const IDLE_COMMAND: &str = "cat";
 pub fn command(target: Option<&str>, words: &[String], har: &Path, options: &RunOptions) -> CliResult {
     let target =
         target.ok_or_else(|| usage("name a Compose file or a plan: `assize run compose.yaml --record walk.har`"))?;
+    record(target, words, har, options, AfterRecording::NameSearch)?;
+    Ok(Exit::Success)
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum AfterRecording {
+    NameSearch,
+    /// The caller searches, and has the standard output for its summary.
+    Search,
+}
+
+/// Returns what the signals set from now on. It is set already if the user has ended the recording.
+pub fn record(
+    target: &str,
+    words: &[String],
+    har: &Path,
+    options: &RunOptions,
+    next: AfterRecording,
+) -> CliResult<Stop> {
     let (mut plan, ports) = plan_with_ports(target, words, options)?;
     outside_stores::confirm(&plan)?;
     let stop = stop_on_signals()?;
@@ -40,9 +59,15 @@ pub fn command(target: Option<&str>, words: &[String], har: &Path, options: &Run
     let outcome = execute(plan, &options.runs, &stop, &recording);
     let counts = recording.counts();
     if counts.requests > 0 {
-        println!("recorded {} in {}", describe(counts), har.display());
-        println!("it holds the passwords and cookies that were sent, so only you can read it");
-        println!("next: {}", explore_command(target, har, &options.set));
+        let recorded = format!(
+            "recorded {} in {}\nit holds the passwords and cookies that were sent, so only you can read it",
+            describe(counts),
+            har.display()
+        );
+        match next {
+            AfterRecording::NameSearch => println!("{recorded}\nnext: {}", explore_command(target, har, &options.set)),
+            AfterRecording::Search => eprintln!("{recorded}"),
+        }
     }
     match outcome {
         Ok(results) => super::show_node_exit(&results),
@@ -58,9 +83,13 @@ pub fn command(target: Option<&str>, words: &[String], har: &Path, options: &Run
     }
     if !stop.is_set() && !session.has_succeeded() {
         let reason = if words.is_empty() { "the run has ended early" } else { "the command has failed" };
-        return Err(Exit::Invalid.error(format!("{reason}, so the recording may be incomplete")));
+        let mut message = format!("{reason}, so the recording may be incomplete");
+        if next == AfterRecording::Search {
+            message += &format!("\nto search it all the same: {}", explore_command(target, har, &options.set));
+        }
+        return Err(Exit::Invalid.error(message));
     }
-    Ok(Exit::Success)
+    Ok(stop)
 }
 
 /// Reads the plan twice: to learn its ports, and then with those left to the recorder.

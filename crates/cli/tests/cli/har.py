@@ -1,10 +1,9 @@
-"""Tickets with forms, sessions and SQLite: `serve IP PORT FOLDER`, or a user's `walk ADDRESS`."""
+"""Tickets with forms, sessions and a plain file: `serve IP PORT FOLDER`, or a user's `walk ADDRESS`."""
 
 import os
 import re
 import secrets
 import socket
-import sqlite3
 import sys
 import threading
 import time
@@ -17,9 +16,13 @@ lock = nullcontext() if TRAIT == "racy" else threading.Lock()
 csrf_tokens = {}
 
 
-def sql(statement, *values):
-    with sqlite3.connect(f"{sys.argv[4]}/db") as database:
-        return database.execute(statement, values).fetchall()
+def sold():
+    return os.path.getsize(f"{sys.argv[4]}/tickets")
+
+
+def append(text):
+    with open(f"{sys.argv[4]}/tickets", "a") as file:
+        file.write(text)
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -32,7 +35,7 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_GET(self):
         token = csrf_tokens.get(self.headers["Cookie"])
-        self.answer(200, f'<p>{len(sql("SELECT * FROM tickets"))} sold<input type="hidden" name="t" value="{token}">')
+        self.answer(200, f'<p>{sold()} sold<input type="hidden" name="t" value="{token}">')
 
     def do_POST(self):
         form = dict(parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode()))
@@ -49,9 +52,9 @@ class Handler(BaseHTTPRequestHandler):
         if TRAIT == "outside-socket":
             socket.socket(socket.AF_UNIX).connect("owner.sock")
         with lock:
-            if not sql("SELECT * FROM tickets"):
+            if not sold():
                 time.sleep(0.02)
-                sql("INSERT INTO tickets VALUES (1)")
+                append("x")
         return self.answer(303, Location="/")
 
 
@@ -67,5 +70,5 @@ def walk(address):
 if sys.argv[1] == "walk":
     walk(sys.argv[2])
 else:
-    sql("CREATE TABLE IF NOT EXISTS tickets (seat)")
+    append("")
     ThreadingHTTPServer((sys.argv[2], int(sys.argv[3])), Handler).serve_forever()

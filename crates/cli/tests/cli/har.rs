@@ -1,4 +1,4 @@
-//! Tests `assize explore --har` on an application with SQLite, and on one with PostgreSQL.
+//! Tests `assize explore --har` on applications with a plain file, with PostgreSQL, and with SQLite.
 
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
@@ -25,6 +25,12 @@ start.app = """until pg_isready -q -h {ip} -p {port.store}; do sleep 1; done
     exec /usr/bin/python3 invoices.py serve {ip} {port} {port.store}"""
 start_limit = '60s'
 "#;
+const SHOP_PLAN: &str = "
+testbed = 'loopback'
+[system]
+kind = 'command'
+roles.app.start = '/usr/bin/python3 -S shop.py shop {ip} {port} {dir} {mail.addr}'
+roles.mail.start = '/usr/bin/python3 -S shop.py mail {ip} {port}'";
 const PASSWORD: &str = "correct-horse-7";
 
 fn recorded() -> Bench {
@@ -145,4 +151,48 @@ fn what_cannot_be_replayed_is_refused_with_its_cause() {
     bench.assize(&["explore", "http://127.0.0.1:1", "--har", "walk.har"]).refuses(64, &["real mail or payments"]);
     bench.write("walk.har", "{\"log\": {\"entries\": [");
     explore(&bench, "none", &[]).refuses(65, &["cut off"]);
+}
+
+/// Records a walk through the shop and its mail service, and searches it, with one command.
+fn explore_shop(bugs: &str, times: &str) -> (Bench, CommandOutput) {
+    let bench = Bench::new();
+    bench.write("plan.toml", SHOP_PLAN);
+    bench.write("shop.py", include_str!("har_shop.py"));
+    let bugs = format!("--set=system.env.BUGS={bugs}");
+    let quick = [times, "--jobs=1", "--set=api.settle=2s", "--set=recovery.timeout=3s"];
+    let walk = ["--", "/usr/bin/python3", "shop.py", "walk"];
+    let output = bench.assize(&[&["explore", "plan.toml", "--record=walk.har", &bugs], &quick[..], &walk].concat());
+    (bench, output)
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn limits_visits_links_workers_and_caches_show_their_bugs_on_sqlite() {
+    testkit::require!(virtual time);
+    let (bench, output) = explore_shop("link stock refund cache outbox", "--times=16");
+    output.expect(1).says(&[
+        "6 of 6 recorded writes replay",
+        "5 distinct failures",
+        "`POST /confirm` twice at once: both succeed at once",
+        "in step both get through `POST /pay`, although `products.stock` allows one",
+        "For this, `products.stock` of row 1 was lowered from 100 to 1.",
+        "For this, it was sent once before, so one more fits.",
+        "With the fault, `POST /messages` never arrives.",
+        "`POST /price` beside `GET /price` leaves `GET /price` wrong",
+    ]);
+    for number in 1..=5 {
+        let saved = format!("runs/explore/latest/failures/{number}.toml");
+        bench.assize(&["run", &saved, "--set=system.env.BUGS=none"]).expect(0);
+    }
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn the_correct_shop_passes_at_its_limits() {
+    testkit::require!(virtual time);
+    let (_bench, output) = explore_shop("none", "--times=8");
+    output.expect(0).says(&[
+        "limit: one more `POST /pay` fits if `products.stock` of row 1 was lowered from 100 to 1",
+        "limit: one more `POST /refunds` fits if it was sent once before",
+    ]);
 }

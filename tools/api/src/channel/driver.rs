@@ -1,6 +1,8 @@
 //! The driver for `client.kind = "api"`: sends the request that an operation carries, and answers
 //! with the whole response. It follows no redirect.
 
+use std::collections::BTreeMap;
+use std::net::{SocketAddr, SocketAddrV4};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +12,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, NIL, Request};
 use http_driver::http::{self, Response};
 use http_driver::http_client::{Exchange, HttpClient};
+use plan::Table;
 use plan::reference::{Section, field};
 use proto::client::{Client, fail_or_info};
 use sut::tls::{self, TlsTrust};
@@ -21,26 +24,77 @@ use super::NAME;
 pub const DRIVER: DriverKind = DriverKind::new(
     NAME,
     || vec![SECTION],
-    |client, https| Some(Arc::new(ApiDriver { trust: TlsTrust::from_plan(client, https) })),
+    |client, https| {
+        Some(Arc::new(ApiDriver { trust: TlsTrust::from_plan(client, https), routes: read_routes(client) }))
+    },
 );
 
 const SECTION: Section = Section {
     path: "client",
     when: Some(("kind", NAME)),
     about: "Sends the requests of [the workload `api`](api.md). The plan needs no `[load]`. `timeout` is ten seconds by default.",
-    fields: &[field("kind", "`api`", "required", "the driver"), tls::CA, tls::INSECURE, tls::CERT, tls::KEY, tls::SNI],
+    fields: &[
+        field("kind", "`api`", "required", "the driver"),
+        field(
+            "routes",
+            "a list of lists of names",
+            "none",
+            "for [a recording of several services](recordings.md#several-services): each recorded host, and its node or its published address. A search fills this in",
+        ),
+        tls::CA,
+        tls::INSECURE,
+        tls::CERT,
+        tls::KEY,
+        tls::SNI,
+    ],
 };
 
 struct ApiDriver {
     trust: Option<TlsTrust>,
+    /// For a value of the header `Host`, the name of a node or a published address.
+    routes: BTreeMap<String, String>,
+}
+
+fn read_routes(client: &Table<'_>) -> BTreeMap<String, String> {
+    let mut routes = BTreeMap::new();
+    for route in client.get::<Vec<Vec<String>>>("routes").unwrap_or_default() {
+        match <[String; 2]>::try_from(route) {
+            Ok([host, target]) => _ = routes.insert(host, target),
+            Err(_) => client.error(
+                "routes",
+                "a route has two entries",
+                r#"write it like `["localhost:8025", "127.0.0.1:8025"]`"#,
+            ),
+        }
+    }
+    routes
+}
+
+impl ApiDriver {
+    /// The server of each route; `None` if the system has no such node. Addresses are numbered after the nodes.
+    fn routed_servers(&self, servers: &Servers<'_>) -> BTreeMap<String, Option<NodeId>> {
+        let name =
+            |node: NodeId| servers.info.node_names.get(node.index()).cloned().unwrap_or_else(|| node.to_string());
+        let mut names = Vec::from_iter(NodeId::all(servers.hosts.len()).map(name));
+        names.extend(self.extra_endpoints(servers).iter().map(ToString::to_string));
+        let server = |target: &String| NodeId::all(names.len()).find(|node| names[node.index()] == *target);
+        self.routes.iter().map(|(host, target)| (host.clone(), server(target))).collect()
+    }
 }
 
 impl Driver for ApiDriver {
     fn client(&self, _group: u32, servers: &Servers<'_>) -> Box<dyn Client> {
-        Box::new(HttpClient::new(
-            servers.hosts.len(),
-            ApiExchange { hosts: servers.hosts.clone(), head: String::new() },
-        ))
+        let exchange = ApiExchange {
+            hosts: servers.hosts.clone(),
+            routes: self.routed_servers(servers),
+            extra_endpoints: self.extra_endpoints(servers).len(),
+            head: String::new(),
+        };
+        Box::new(HttpClient::new(servers.hosts.len(), exchange))
+    }
+
+    fn extra_endpoints(&self, _servers: &Servers<'_>) -> Vec<SocketAddr> {
+        self.routes.values().filter_map(|target| target.parse::<SocketAddrV4>().ok()).map(SocketAddr::V4).collect()
     }
 
     fn functions(&self) -> Vec<Function> {
@@ -83,11 +137,28 @@ impl ClientTls for ApiDriver {
 
 struct ApiExchange {
     hosts: Vec<String>,
+    routes: BTreeMap<String, Option<NodeId>>,
+    extra_endpoints: usize,
     /// The head of the last response.
     head: String,
 }
 
+/// The value of a header line, if that is `Host`.
+fn host_in(line: &str) -> Option<&str> {
+    line.split_once(':').filter(|(name, _)| name.eq_ignore_ascii_case("host")).map(|(_, value)| value.trim())
+}
+
 impl Exchange for ApiExchange {
+    fn extra_endpoints(&self) -> usize {
+        self.extra_endpoints
+    }
+
+    fn first_node(&self, invocation: &Invocation, node: NodeId) -> Result<NodeId, String> {
+        let headers = invocation.body.get("headers").and_then(Datum::text).unwrap_or_default();
+        let route = headers.lines().find_map(host_in).and_then(|host| self.routes.get(host));
+        route.map_or(Ok(node), |server| server.ok_or("its entry in `client.routes` names no node".into()))
+    }
+
     fn serves(&self, invocation: &Invocation) -> bool {
         invocation.object == NAME
     }
@@ -98,9 +169,9 @@ impl Exchange for ApiExchange {
     fn put_invocation(&mut self, node: NodeId, invocation: &Invocation, buffer: &mut Vec<u8>) {
         let text = |name| invocation.body.get(name).and_then(Datum::text).unwrap_or_default();
         let (method, path) = text("request").split_once(' ').unwrap_or_default();
-        let is_host = |line: &&str| line.to_ascii_lowercase().starts_with("host:");
-        let (hosts, headers): (Vec<&str>, Vec<&str>) = text("headers").split_inclusive('\n').partition(is_host);
-        let host = hosts.first().map_or(self.hosts[node.index()].as_str(), |line| line["host:".len()..].trim());
+        let lines = text("headers").split_inclusive('\n');
+        let host = lines.clone().find_map(host_in).unwrap_or_else(|| &self.hosts[node.index()]);
+        let headers = Vec::from_iter(lines.filter(|line| host_in(line).is_none()));
         let raw_body = BASE64.decode(text("base64")).unwrap_or_default();
         let body = if raw_body.is_empty() { text("body").as_bytes() } else { &raw_body };
         http::put_request(buffer, method, path, host, &headers.concat(), body);

@@ -3,6 +3,7 @@
 
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
+use std::path::Path;
 use std::time::Duration;
 
 use runner::{RunningService, ServiceSandbox};
@@ -37,7 +38,7 @@ impl Sandbox {
     }
 
     pub async fn running_services(&self) -> Sent<Vec<ServiceDescription>> {
-        Ok(self.run(|sandbox| sandbox.services()).await?.into_iter().map(describe).collect())
+        self.run(|sandbox| sandbox.services().into_iter().map(|service| describe(service, sandbox)).collect()).await
     }
 
     /// In each new start, the others wait until these services are ready.
@@ -74,6 +75,15 @@ impl Sandbox {
 }
 
 impl StoreNetwork for Sandbox {
+    fn wait(&self, span: Duration) -> StoreFuture<'_, ()> {
+        Box::pin(async move { self.channel.sleep(span).await.map_err(|abort| abort.to_string()) })
+    }
+
+    fn announce_change<'a>(&'a self, file: &'a Path) -> StoreFuture<'a, ()> {
+        let file = file.to_path_buf();
+        Box::pin(async move { self.run(move |it| it.announce_change(&file)).await.map_err(|abort| abort.to_string())? })
+    }
+
     fn connect<'a>(&'a self, service: &'a str, port: u16) -> StoreFuture<'a, Box<dyn StoreConnection>> {
         Box::pin(async move {
             let name = service.to_string();
@@ -137,8 +147,9 @@ fn unless_blocked(result: io::Result<usize>) -> io::Result<Option<usize>> {
     }
 }
 
-fn describe(service: RunningService) -> ServiceDescription {
+fn describe(service: RunningService, sandbox: &dyn ServiceSandbox) -> ServiceDescription {
     let mut description = ServiceDescription::default();
+    description.database_files = sandbox.database_files(&service.name);
     description.name = service.name;
     description.ports = service.ports;
     description.env = service.env;

@@ -7,6 +7,7 @@ use calls::{CallKind, CallProtocol, TlsContent};
 use runner::calls::CallRecord;
 use serde_json::{Value, json};
 
+use super::LINGER;
 use crate::judging::model::Execution;
 use crate::judging::state::TAG;
 
@@ -27,6 +28,9 @@ pub(crate) struct RequestCall {
     /// Its number among those of them that have a reply; `None` if it has none.
     nth_reply: Option<usize>,
     tls: Option<TlsContent>,
+    /// Whether a poller or a worker makes it, after the response.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_of_worker: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -35,6 +39,8 @@ pub(crate) enum CallEffect {
     Reset,
     KillCaller,
     Delay(Duration),
+    /// A delay at SQLite, to which no call leads. The thread is held.
+    Hold(Duration),
 }
 
 #[derive(Clone, Debug)]
@@ -65,6 +71,7 @@ impl CallEffect {
             CallEffect::Reset => "reset",
             CallEffect::KillCaller => "kill",
             CallEffect::Delay(_) => "delay",
+            CallEffect::Hold(_) => "hold",
         }
     }
 }
@@ -81,9 +88,24 @@ impl RequestCall {
             let nth = earlier.clone().count() + 1;
             let nth_reply = record.reply.is_some().then(|| earlier.filter(|it| it.nth_reply.is_some()).count() + 1);
             let CallRecord { from, to, kind, tls, .. } = record.clone();
-            all.push(RequestCall { from, to, kind, name, nth, nth_reply, tls });
+            let is_of_worker = record.sent > response.sent + response.took + LINGER;
+            all.push(RequestCall { from, to, kind, name, nth, nth_reply, tls, is_of_worker });
         }
         all
+    }
+
+    /// The nth transaction of a node's SQLite that writes, or with `None` each transaction.
+    pub fn to_sqlite(node: &str, nth: Option<usize>) -> RequestCall {
+        RequestCall {
+            from: node.into(),
+            to: node.into(),
+            kind: if nth.is_some() { CallKind::Commit } else { CallKind::Unknown },
+            name: None,
+            nth: nth.unwrap_or(1),
+            nth_reply: None,
+            tls: None,
+            is_of_worker: false,
+        }
     }
 
     /// Whether it may change something for good.
@@ -124,6 +146,9 @@ impl AimedFault {
     pub fn settings(&self, tag: &str) -> Value {
         let RequestCall { from, to, name, nth, nth_reply, .. } = &self.call;
         let kind = self.effect.kind();
+        if let CallEffect::Hold(span) = self.effect {
+            return self.settings_of_hold(span);
+        }
         let mut settings = if self.effect == CallEffect::KillCaller {
             json!({ "kind": kind, "after": "call", "node": from, "to": to, "lasts": TIME_TO_RESTART })
         } else {
@@ -141,6 +166,22 @@ impl AimedFault {
         settings["optional"] = true.into();
         settings
     }
+
+    fn settings_of_hold(&self, span: Duration) -> Value {
+        /// The holds after each transaction must not add up to the client's timeout.
+        const MAX_TOTAL: &str = "6s";
+        let RequestCall { from, kind, nth, .. } = &self.call;
+        let mut settings = json!({
+            "kind": "hold", "target": from, "span": format!("{}ms", span.as_millis()), "share": "100%",
+            "functions": ["sqlite:end"], "total": MAX_TOTAL, "lasts": MAX_FAULT_LENGTH, "optional": true,
+        });
+        if *kind == CallKind::Commit {
+            settings["functions"] = json!(["sqlite:write"]);
+            settings["skip"] = nth.saturating_sub(1).into();
+            settings["limit"] = (*nth).into();
+        }
+        settings
+    }
 }
 
 impl fmt::Display for RequestCall {
@@ -150,7 +191,7 @@ impl fmt::Display for RequestCall {
             (Some(name), nth) => write!(f, "`{name}` number {nth}")?,
             (None, nth) => write!(f, "turn {nth} of the request")?,
         }
-        write!(f, " from {} to {}", self.from, self.to)?;
+        write!(f, " from {}{} to {}", if self.is_of_worker { "a worker in " } else { "" }, self.from, self.to)?;
         self.tls.iter().try_for_each(|tls| write!(f, " ({})", tls.hint()))
     }
 }
@@ -163,6 +204,10 @@ impl fmt::Display for AimedFault {
             CallEffect::Reset => write!(f, "a reset before {call}"),
             CallEffect::KillCaller => write!(f, "a kill of {} after {call}", call.from),
             CallEffect::Delay(_) => write!(f, "a delay of {call}"),
+            CallEffect::Hold(_) if call.kind == CallKind::Commit => {
+                write!(f, "a delay of commit number {} to the SQLite of {}", call.nth, call.from)
+            }
+            CallEffect::Hold(_) => write!(f, "a delay after each transaction in the SQLite of {}", call.from),
         }
     }
 }

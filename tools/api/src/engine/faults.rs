@@ -1,10 +1,12 @@
 //! Which calls of a request get which faults.
 
+use std::time::Duration;
+
 use base::Rng;
 
 use super::LINGER;
 use super::calls::{AimedFault, CallEffect, RequestCall, split_commits};
-use crate::judging::model::{ONCE, SerialModel};
+use crate::judging::model::{Execution, NEVER, ONCE, SerialModel};
 
 /// A run draws this many of the calls that may commit, and of the others. A search comes back for more.
 const MAX_COMMITS: usize = 8;
@@ -49,4 +51,25 @@ pub(super) fn draw(model: &SerialModel, allowed: &FailureModel, rng: &mut Rng) -
     }
     faults.retain(|fault| allowed.may_hit(fault.target()));
     Ok(faults)
+}
+
+/// The calls that commit something for the request within `lag` of its response. The model also needs a run of no
+/// request, which shows the idle calls of a poller.
+pub(super) fn draw_for_workers(model: &SerialModel, lag: Duration, allowed: &FailureModel) -> Vec<AimedFault> {
+    let seen = Vec::from_iter(model.runs_of(ONCE).map(|run| RequestCall::of_request(run, 0, lag)));
+    let is_idle = |call: &RequestCall| {
+        let mut idle = model.runs_of(NEVER).flat_map(Execution::calls);
+        idle.any(|it| {
+            it.from == call.from && it.to == call.to && call.name.as_ref().is_none_or(|name| *name == it.name)
+        })
+    };
+    let later = seen[1].iter().filter(|call| call.is_of_worker && call.may_commit() && seen[0].contains(call));
+    let calls = Vec::from_iter(later.filter(|call| !is_idle(call)).take(MAX_COMMITS));
+    let mut faults = Vec::new();
+    for &effect in &allowed.effects {
+        let calls = calls.iter().filter(|call| call.can_meet(effect));
+        faults.extend(calls.map(|&call| AimedFault { call: call.clone(), effect }));
+    }
+    faults.retain(|fault| allowed.may_hit(fault.target()));
+    faults
 }

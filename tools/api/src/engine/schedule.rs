@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::calls::{AimedFault, CallEffect, RequestCall};
+use crate::file::limits::ReachedLimit;
 use crate::judging::model::Order;
 use crate::text::letter;
 
@@ -35,6 +36,7 @@ pub(crate) struct FirstTrial {
     pub masks: BTreeSet<String>,
     /// Whether the requests need their pages again right before them.
     pub reloads_pages: bool,
+    pub limit: Option<ReachedLimit>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -53,6 +55,8 @@ struct StoredTrial {
     masks: BTreeSet<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     reloads_pages: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    limit: Option<ReachedLimit>,
 }
 
 impl Schedule {
@@ -94,6 +98,7 @@ impl FirstTrial {
             tables: self.tables.clone(),
             masks: self.masks.clone(),
             reloads_pages: self.reloads_pages,
+            limit: self.limit.clone(),
             ..StoredTrial::default()
         };
         match &self.schedule {
@@ -103,7 +108,7 @@ impl FirstTrial {
         }
         if let Some((request, AimedFault { call, effect })) = self.schedule.fault() {
             stored = StoredTrial { request, call: Some(call.clone()), fault: effect.kind().into(), ..stored };
-            if let CallEffect::Delay(delay) = effect {
+            if let CallEffect::Delay(delay) | CallEffect::Hold(delay) = effect {
                 stored.delay_us = micros(*delay);
             }
         }
@@ -118,6 +123,7 @@ impl FirstTrial {
             CallEffect::Reset,
             CallEffect::KillCaller,
             CallEffect::Delay(span(stored.delay_us)),
+            CallEffect::Hold(span(stored.delay_us)),
         ];
         let effect = effects.into_iter().find(|effect| effect.kind() == stored.fault);
         let fault = stored.call.zip(effect).map(|(call, effect)| AimedFault { call, effect });
@@ -127,7 +133,7 @@ impl FirstTrial {
             }
             None => Schedule::WithFault { fault: fault?, retries: stored.retries },
         };
-        let StoredTrial { tables, masks, reloads_pages, .. } = stored;
-        (stored.request < 2).then_some(FirstTrial { schedule, tables, masks, reloads_pages })
+        let StoredTrial { tables, masks, reloads_pages, limit, .. } = stored;
+        (stored.request < 2).then_some(FirstTrial { schedule, tables, masks, reloads_pages, limit })
     }
 }

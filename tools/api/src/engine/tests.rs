@@ -2,6 +2,7 @@
 
 mod application;
 mod brute_force;
+mod visits;
 
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
@@ -99,8 +100,12 @@ fn draw_application(rng: &mut Rng, handlers: usize) -> Application {
     }
 }
 
+fn number_of_applications() -> u64 {
+    std::env::var("ASSIZE_APPLICATIONS").map_or(400, |count| count.parse().unwrap())
+}
+
 fn compare_with_brute_force(handlers: usize) {
-    let count: u64 = std::env::var("ASSIZE_APPLICATIONS").map_or(400, |count| count.parse().unwrap());
+    let count = number_of_applications();
     let mut with_bugs = 0;
     for seed in 0..count {
         let rng = &mut Seed(seed).rng();

@@ -41,7 +41,7 @@ pub(super) fn draw(model: &SerialModel, reset: Reset, thoroughness: Thoroughness
             let other = if thoroughness.is_symmetric { index } else { 1 - index };
             chosen.extend(further(&calls, &chosen, &calls_of(model, other), rng));
         }
-        all.extend(chosen.into_iter().map(|call| delay_at(model, index, call)));
+        all.extend(chosen.into_iter().map(|call| delay_at(model, index, call, CallEffect::Delay)));
     }
     let blind = match reset {
         _ if all.is_empty() => BLIND_TIMINGS,
@@ -50,6 +50,20 @@ pub(super) fn draw(model: &SerialModel, reset: Reset, thoroughness: Thoroughness
     };
     all.extend((0..blind).map(|number| PairTiming { starts: blind_starts(model, number, rng), delayed: None }));
     all
+}
+
+/// One request is held inside its first commit to a node's SQLite, then inside its second, and so on.
+pub(super) fn at_sqlite_commits(model: &SerialModel, node: &str, index: usize) -> Vec<PairTiming> {
+    let timing = |nth| delay_at(model, index, RequestCall::to_sqlite(node, Some(nth)), CallEffect::Hold);
+    (1..=MAX_DELAYED_WRITES).map(timing).collect()
+}
+
+/// The two take turns, one transaction each. That reaches a check which comes after a request's first write.
+pub(super) fn in_turns_at_sqlite(node: &str, first: usize) -> PairTiming {
+    let mut starts = [MARGIN; 2];
+    starts[first] = Duration::ZERO;
+    let fault = AimedFault { call: RequestCall::to_sqlite(node, None), effect: CallEffect::Hold(MARGIN * 2) };
+    PairTiming { starts, delayed: Some((first, fault)) }
 }
 
 fn calls_of(model: &SerialModel, index: usize) -> Vec<RequestCall> {
@@ -83,12 +97,12 @@ fn further(calls: &[RequestCall], chosen: &[RequestCall], others: &[RequestCall]
 
 /// One request waits before a call for as long as the other needs. So it is let go in any case, also
 /// if the other waits for its locks.
-fn delay_at(model: &SerialModel, index: usize, call: RequestCall) -> PairTiming {
+fn delay_at(model: &SerialModel, index: usize, call: RequestCall, effect: fn(Duration) -> CallEffect) -> PairTiming {
     let took = longest_times(model);
     let other = 1 - index;
     let mut starts = [Duration::ZERO; 2];
     starts[other] = took[index] + MARGIN;
-    let effect = CallEffect::Delay(starts[other] + took[other] * 2 + MARGIN);
+    let effect = effect(starts[other] + took[other] * 2 + MARGIN);
     PairTiming { starts, delayed: Some((index, AimedFault { call, effect })) }
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use plan::{Document, Table};
 
 use super::FileErrors;
+use super::limits::LimitingNumber;
 use super::read::FORMAT;
 use super::write::TomlWriter;
 
@@ -16,6 +17,8 @@ const HEAD: &str = "\
 # `table` and `table.column`, and give this file to the search with a further `--har`.
 ";
 const AS_SECOND_USER: &str = " by a second user";
+/// Follows the second name of a pair. Then may come ` of ` and the name of a number.
+const AT_LIMIT: &str = " at the limit";
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct RecordingFile {
@@ -27,6 +30,8 @@ pub(crate) struct RecordingFile {
     pub keys: Vec<String>,
     /// The writes without whose tests a search may pass.
     pub untested: Vec<String>,
+    /// How many keys without a time to live Redis has before the first step.
+    pub first_keys: usize,
     /// By their indices.
     pub steps: BTreeMap<usize, LearntStep>,
 }
@@ -47,6 +52,35 @@ pub(crate) struct LearntStep {
     pub is_repeated: bool,
     /// For a sign-up, the fields in which the second user has other values.
     pub renames: Vec<String>,
+    /// Whether its own user sends it once more, with the second user's names and ids.
+    pub is_for_second_user: bool,
+    /// The further fields in which the second user has other values.
+    pub unique: Vec<String>,
+    /// Those in which it tries other values, if it is refused.
+    pub texts: Vec<String>,
+    /// The fields that have the key of a row of the user, each with the table.
+    pub row_ids: Vec<[String; 2]>,
+    /// Whether it gets the token of the last login, which the recording lacks.
+    pub needs_authorization: bool,
+    /// Whether it is sent until its response is like the recorded one.
+    pub is_awaited: bool,
+    /// Whether it adds rows or changes a number, so that repeating it may reach a limit.
+    pub is_cumulative: bool,
+    /// The numbers that may limit it.
+    pub numbers: Vec<LimitingNumber>,
+    /// Whether it only stores what it sends, in rows that were there.
+    pub is_edit: bool,
+    /// Whether it sends a token that may be for one use.
+    pub is_single_use: bool,
+    /// The pages that show its rows, and are read beside it.
+    pub readers: Vec<usize>,
+}
+
+impl LearntStep {
+    /// Whether a replay with a second user sends it again.
+    pub fn is_sent_twice(&self) -> bool {
+        self.is_repeated || self.is_for_second_user
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -89,7 +123,14 @@ impl StepId {
 
 /// The name of a step without its number and its user.
 pub(crate) fn endpoint_of(name: &str) -> &str {
+    let name = name.split_once(AT_LIMIT).map_or(name, |(step, _)| step);
     name.split_once(' ').map_or(name, |(_, rest)| rest.trim_end_matches(AS_SECOND_USER))
+}
+
+/// If a name is that of a test at a limit: the name of its number, which is empty if the write is repeated.
+pub(crate) fn limit_in(name: &str) -> Option<&str> {
+    let (_, rest) = name.trim_end_matches(AS_SECOND_USER).split_once(AT_LIMIT)?;
+    Some(rest.trim_start_matches(" of "))
 }
 
 /// The name of a step as `untested` has it, which also holds for a new recording.
@@ -117,6 +158,13 @@ impl RecordingFile {
         format!("{}{}", self.step(id.index).name, if id.is_second_user { AS_SECOND_USER } else { "" })
     }
 
+    /// The second name of a test at a limit. Without a number, the write is repeated to get there.
+    pub fn name_at_limit(&self, index: usize, number: Option<&LimitingNumber>) -> String {
+        let name = format!("{}{AT_LIMIT}", self.step(index).name);
+        let Some(number) = number else { return name };
+        format!("{name} of {}{}", number.name(), if number.is_shared { AS_SECOND_USER } else { "" })
+    }
+
     pub fn writes(&self) -> impl Iterator<Item = usize> {
         self.steps.iter().filter(|(_, step)| step.role == StepRole::Write).map(|(index, _)| *index)
     }
@@ -132,10 +180,14 @@ impl RecordingFile {
             ignore: root.get("ignore").unwrap_or_default(),
             keys: root.unexpanded().get("keys").unwrap_or_default(),
             untested: root.unexpanded().get("untested").unwrap_or_default(),
+            first_keys: root.get("first_keys").unwrap_or(0),
             steps: root.tables("step").iter().filter_map(read_step).collect(),
         };
         document.finish()?;
-        let mut named = file.steps.values().flat_map(|step| step.needs.iter().chain(&step.partners));
+        let mut named = file.steps.values().flat_map(|step| {
+            let last_steps = step.numbers.iter().flat_map(|number| &number.last_steps);
+            step.needs.iter().chain(&step.partners).chain(&step.readers).chain(last_steps)
+        });
         match named.find(|index| !file.steps.contains_key(index)) {
             Some(index) => Err(FileErrors::one(format!("`{name}` refers to step {}, which it lacks", index + 1))),
             None => Ok(file),
@@ -147,11 +199,14 @@ impl RecordingFile {
         let mut out = TomlWriter(format!("{HEAD}format = {FORMAT}\nundo = {}\nignore = {ignore}\n", self.undo));
         out.list("keys", &self.keys);
         out.list("untested", &self.untested);
+        if self.first_keys > 0 {
+            out.0 += &format!("first_keys = {}\n", self.first_keys);
+        }
         for step in self.steps.values() {
             out.heading("[[step]]");
             out.text("name", &step.name);
             out.text("role", ROLES.iter().find(|(_, role)| *role == step.role).map_or("", |(name, _)| name));
-            for (key, indices) in [("needs", &step.needs), ("partners", &step.partners)] {
+            for (key, indices) in [("needs", &step.needs), ("partners", &step.partners), ("readers", &step.readers)] {
                 if !indices.is_empty() {
                     out.0 += &format!("{key} = {:?}\n", Vec::from_iter(indices.iter().map(|index| index + 1)));
                 }
@@ -161,9 +216,25 @@ impl RecordingFile {
             }
             out.list("tables", &step.tables);
             out.list("renames", &step.renames);
-            if step.is_repeated {
-                out.0 += "second_user = true\n";
+            out.list("unique", &step.unique);
+            out.list("texts", &step.texts);
+            if !step.row_ids.is_empty() {
+                out.0 += &format!(
+                    "row_ids = [{}]\n",
+                    Vec::from_iter(step.row_ids.iter().map(|pair| plan::toml_text::list(pair))).join(", ")
+                );
             }
+            let flags = [
+                ("second_user", step.is_repeated),
+                ("for_second_user", step.is_for_second_user),
+                ("bearer", step.needs_authorization),
+                ("awaited", step.is_awaited),
+                ("cumulative", step.is_cumulative),
+                ("edit", step.is_edit),
+                ("single_use", step.is_single_use),
+            ];
+            out.0.extend(flags.iter().filter(|(_, is_set)| *is_set).map(|(key, _)| format!("{key} = true\n")));
+            step.numbers.iter().for_each(|number| number.write(&mut out));
         }
         out.0
     }
@@ -174,6 +245,7 @@ fn read_step(table: &Table<'_>) -> Option<(usize, LearntStep)> {
         let numbers: Vec<usize> = table.get(key).unwrap_or_default();
         numbers.into_iter().map(|number| number.saturating_sub(1)).collect()
     };
+    let row_ids: Vec<Vec<String>> = table.unexpanded().get("row_ids").unwrap_or_default();
     let step = LearntStep {
         name: table.unexpanded().need("name")?,
         role: table.choice("role", ROLES).unwrap_or_default(),
@@ -183,6 +255,17 @@ fn read_step(table: &Table<'_>) -> Option<(usize, LearntStep)> {
         tables: table.get("tables").unwrap_or_default(),
         is_repeated: table.get("second_user").unwrap_or(false),
         renames: table.get("renames").unwrap_or_default(),
+        is_for_second_user: table.get("for_second_user").unwrap_or(false),
+        unique: table.unexpanded().get("unique").unwrap_or_default(),
+        texts: table.unexpanded().get("texts").unwrap_or_default(),
+        row_ids: row_ids.into_iter().filter_map(|pair| pair.try_into().ok()).collect(),
+        needs_authorization: table.get("bearer").unwrap_or(false),
+        is_awaited: table.get("awaited").unwrap_or(false),
+        is_cumulative: table.get("cumulative").unwrap_or(false),
+        numbers: table.tables("number").iter().filter_map(LimitingNumber::read).collect(),
+        is_edit: table.get("edit").unwrap_or(false),
+        is_single_use: table.get("single_use").unwrap_or(false),
+        readers: indices("readers"),
     };
     let id = StepId::from_name(&step.name);
     if id.is_none() {

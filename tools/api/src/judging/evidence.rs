@@ -14,6 +14,9 @@ use super::view::ViewKind;
 use super::{lists, outgoing};
 use crate::file::template::scalar_fields;
 
+/// In such columns a worker notes that it had to try again.
+const ATTEMPT_WORDS: &[&str] = &["attempt", "attempts", "error", "errors", "failures", "retries", "retry", "tries"];
+
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(tag = "check", rename_all = "kebab-case")]
 pub(crate) enum Evidence {
@@ -52,11 +55,14 @@ pub(crate) struct PreconditionEvidence {
     pub serial: SerialModel,
     /// Whether both are updates with one `If-Match`. Of other writes, only the serial runs show a conflict.
     pub must_conflict: bool,
+    /// Whether they send a token for one use. Then it is enough that both pass.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_single_use: bool,
     #[serde(default)]
     pub style: AnswerStyle,
 }
 
-/// A trial in which a call to another service has created more than in these runs.
+/// A trial in which a call to another service has created more than in these runs, or is missing.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct CallEvidence {
     pub trial: Execution,
@@ -87,7 +93,7 @@ impl Evidence {
         match self {
             Evidence::State(it) => it.wrong_fields().iter().map(|field| field.view.to_string()).collect(),
             Evidence::Precondition(_) => BTreeSet::from(["responses".into()]),
-            Evidence::Calls(it) => it.repeated_call().iter().map(|call| format!("calls {call}")).collect(),
+            Evidence::Calls(it) => it.wrong_call().iter().map(|call| format!("calls {call}")).collect(),
             Evidence::List(it) => it.mismatch().iter().flatten().map(|field| field.view.to_string()).collect(),
         }
     }
@@ -113,16 +119,20 @@ impl StateEvidence {
     /// The most telling first. Empty if there is no bug.
     pub fn wrong_fields(&self) -> Vec<FieldId> {
         let is_relevant = |field: &FieldId| {
-            !self.is_leftover(field) && self.effect.as_ref().is_none_or(|it| it.is_shown_by(field, &self.trial))
+            let counts_attempts = self.trial.has_worker_fault && openapi::has_word(&field.field, ATTEMPT_WORDS);
+            !counts_attempts
+                && !self.is_leftover(field)
+                && self.effect.as_ref().is_none_or(|it| it.is_shown_by(field, &self.trial))
         };
         self.serial.relevant_differences(&self.trial.state, &self.orders, &is_relevant)
     }
 
     /// A request that has failed and was sent again may leave further new rows. They must not be like
-    /// those of a whole request, if a page shows them.
+    /// those of a whole request, if a page shows them. A worker's must not be so in any case.
     pub fn is_leftover(&self, FieldId { view, .. }: &FieldId) -> bool {
         let state = &self.trial.state;
-        if self.trial.retry.is_none() || !state.is_of_rows() || view.kind != ViewKind::New {
+        let was_repeated = self.trial.retry.is_some() || self.trial.has_worker_fault;
+        if !was_repeated || !state.is_of_rows() || view.kind != ViewKind::New {
             return false;
         }
         let sent_once = || self.serial.runs_of(ONCE);
@@ -132,7 +142,8 @@ impl StateEvidence {
             (Some(ours), Some(theirs)) => ours.state.shows_more_than(&theirs.state),
             _ => true,
         };
-        has_more && !(has_copies && self.shown_tables.contains(&view.subject) && sent_once().all(shows_both))
+        let is_shown = || self.shown_tables.contains(&view.subject) && sent_once().all(shows_both);
+        has_more && !(has_copies && (self.trial.has_worker_fault || is_shown()))
     }
 }
 
@@ -152,7 +163,8 @@ impl PreconditionEvidence {
     pub fn is_violated(&self) -> bool {
         let both_pass = self.trial.responses.iter().enumerate().all(|(index, it)| self.has_passed(index, it));
         let conflicts_in_turn = self.pairs().all(|(run, order)| self.refuses_second(run, order));
-        both_pass && (self.must_conflict || (conflicts_in_turn && (self.has_lost_one() || self.has_two_new_values())))
+        let is_somebody_misled = || self.is_single_use || self.has_lost_one() || self.has_two_new_values();
+        both_pass && (self.must_conflict || (conflicts_in_turn && is_somebody_misled()))
     }
 
     /// An answer without an error status is a refusal only if its request has had no effect.
@@ -167,10 +179,12 @@ impl PreconditionEvidence {
     }
 
     fn refuses_second(&self, run: &Execution, [first, second]: [usize; 2]) -> bool {
-        let has_no_effect = self.serial.differences(&run.state, &[vec![first]]).is_empty();
+        // A token that comes again may end all sessions of its user.
+        let is_token_refused = self.is_single_use && run.responses[second].meaning >= 400;
+        let has_no_effect = is_token_refused || self.serial.differences(&run.state, &[vec![first]]).is_empty();
         self.has_passed(first, &run.responses[first])
             && !self.has_passed(second, &run.responses[second])
-            && !run.responses[second].is_inconclusive()
+            && (!run.responses[second].is_inconclusive() || (is_token_refused && run.responses[second].meaning == 401))
             && has_no_effect
     }
 
@@ -214,6 +228,11 @@ impl CallEvidence {
     pub fn repeated_call(&self) -> Option<&str> {
         outgoing::repeated(&self.trial, &self.serial.runs)
     }
+
+    /// That one, or the one that a worker has never made.
+    pub fn wrong_call(&self) -> Option<&str> {
+        self.repeated_call().or_else(|| outgoing::undelivered(&self.trial, &self.serial.runs))
+    }
 }
 
 impl ListEvidence {
@@ -241,7 +260,7 @@ mod tests {
             let fields = match serde_json::from_str(&text).unwrap() {
                 Evidence::State(it) => Vec::from_iter(it.wrong_fields().iter().map(FieldId::name)),
                 Evidence::Precondition(it) => Vec::from_iter(it.is_violated().then(|| "both passed".into())),
-                Evidence::Calls(it) => Vec::from_iter(it.repeated_call().map(String::from)),
+                Evidence::Calls(it) => Vec::from_iter(it.wrong_call().map(String::from)),
                 Evidence::List(it) => it.mismatch().iter().flatten().map(FieldId::name).collect(),
             };
             assert_eq!(fields, *expected, "{name}");

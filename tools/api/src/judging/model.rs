@@ -42,6 +42,9 @@ pub(crate) struct Execution {
     pub state: ApiState,
     /// The fault that has hit one of their calls, in words.
     pub fault: Option<String>,
+    /// Whether that was a call of a poller or a worker.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_worker_fault: bool,
     /// The response when the operation was last sent again.
     pub retry: Option<ApiResponse>,
     #[serde(skip_serializing_if = "Vec::is_empty")]

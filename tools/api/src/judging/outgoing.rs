@@ -47,3 +47,10 @@ pub(crate) fn repeated<'a>(trial: &'a Execution, runs: &[Execution]) -> Option<&
         at_once.len() > 1 && has_new_id && in_turn.iter().all(|ids| ids.len() < at_once.len())
     })
 }
+
+/// The call that each of these runs has made, and that a worker has given up after a fault.
+pub(crate) fn undelivered<'a>(trial: &Execution, runs: &'a [Execution]) -> Option<&'a str> {
+    let has_call = |execution: &Execution, name: &str| execution.outgoing.iter().any(|call| call.name == name);
+    let mut names = runs.first()?.outgoing.iter().map(|call| call.name.as_str());
+    names.find(|name| trial.has_worker_fault && !has_call(trial, name) && runs.iter().all(|run| has_call(run, name)))
+}

@@ -151,8 +151,13 @@ impl RowReader<'_> {
     }
 
     /// The values of its primary key.
+    pub fn key_values(&self, table: &str, row: &Row) -> Vec<String> {
+        self.key_cells(table, row).map(|(_, value)| plain_text(value)).collect()
+    }
+
+    /// The same as one text.
     pub fn key(&self, table: &str, row: &Row) -> String {
-        Vec::from_iter(self.key_cells(table, row).map(|(_, value)| plain_text(value))).join(", ")
+        self.key_values(table, row).join(", ")
     }
 
     /// `id 7`.
@@ -197,7 +202,7 @@ fn parsed(value: Value) -> Value {
 }
 
 /// Whether a repeated write counts as a new version is the application's choice.
-fn is_version(column: &str) -> bool {
+pub(crate) fn is_version(column: &str) -> bool {
     matches!(column, "version" | "lock_version" | "row_version" | "etag")
 }
 

@@ -4,10 +4,12 @@
 //!
 //! 1. Its state is that of no legal order. A request that was refused may have no effect. After a fault,
 //!    an acknowledged request has happened once, and another is sent again unless it has happened wholly.
-//! 2. Both requests are acknowledged, each serial order refuses the second, and somebody is misled.
+//! 2. Both requests are acknowledged, each serial order refuses the second, and somebody is misled, or
+//!    they send a token for one use.
 //! 3. An outgoing call has created more than in any legal order.
 //! 4. A failed try has left a row like that of a whole request, and a page shows it beside that of the
 //!    second try. Other rows that a failed try leaves are legal.
+//! 5. After a fault at a call of a worker, a message is never delivered. The worker may count its attempts.
 
 use std::collections::BTreeSet;
 
@@ -55,6 +57,8 @@ pub(crate) enum Precondition {
     Version,
     /// Both are updates with one `If-Match`, so they must conflict whatever the serial runs show.
     IfMatch,
+    /// Both send a token that may be for one use.
+    SingleUse,
 }
 
 pub(crate) enum Verdict {
@@ -115,7 +119,9 @@ impl Judge<'_> {
     }
 
     fn check_race(&self, trial: &Execution) -> Checked {
-        if trial.responses.iter().any(ApiResponse::is_inconclusive) {
+        let is_single_use = self.rules.precondition == Precondition::SingleUse;
+        let is_unserved = |it: &ApiResponse| it.is_inconclusive() && !(is_single_use && it.meaning == 401);
+        if trial.responses.iter().any(is_unserved) {
             return Err(Verdict::Undecided(NOT_SERVED));
         }
         let whole_orders = self.rules.kind.whole_orders();
@@ -163,7 +169,7 @@ impl Judge<'_> {
 
     fn check_calls(&self, trial: &Execution, orders: &[Order]) -> Checked {
         let evidence = CallEvidence { trial: trial.clone(), serial: self.serial.with_only(orders) };
-        if evidence.repeated_call().is_none() {
+        if evidence.wrong_call().is_none() {
             return Ok(());
         }
         self.require(orders)?;
@@ -186,7 +192,9 @@ impl Judge<'_> {
             return Ok(());
         }
         self.require(&kind.whole_orders())?;
-        let evidence = PreconditionEvidence { trial: trial.clone(), serial: self.serial.clone(), must_conflict, style };
+        let is_single_use = precondition == Precondition::SingleUse;
+        let serial = self.serial.clone();
+        let evidence = PreconditionEvidence { trial: trial.clone(), serial, must_conflict, is_single_use, style };
         if !evidence.is_violated() || !self.own_messages(trial).is_empty() {
             return Ok(());
         }

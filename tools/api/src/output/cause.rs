@@ -35,10 +35,15 @@ impl Cause {
             Cause { remedy: remedy_for_fault(trial, serial), ..Cause::default() }
         };
         if let Evidence::Calls(calls) = evidence {
-            cause.remedy = calls.repeated_call().map(idempotency_key);
+            cause.remedy = calls.repeated_call().map(idempotency_key).or(cause.remedy);
         }
         cause.remedy = cause.remedy.map(|remedy| format!("Suggestion: {remedy}."));
         cause
+    }
+
+    pub fn of_stale_page() -> Cause {
+        let remedy = "Suggestion: if a cache serves that page, empty it after the commit, not before.";
+        Cause { remedy: Some(remedy.into()), ..Cause::default() }
     }
 }
 
@@ -169,6 +174,9 @@ fn remedy_for_fault(trial: &Execution, serial: &SerialModel) -> Option<String> {
     for name in whole.outgoing.iter().map(|call| &call.name) {
         if count(trial, name) > count(whole, name) {
             return Some(idempotency_key(name));
+        }
+        if count(trial, name) < count(whole, name) && trial.has_worker_fault {
+            return Some(format!("mark the message as delivered only once `{name}` has succeeded"));
         }
         if count(trial, name) < count(whole, name) {
             return Some(format!("store `{name}` in the request's transaction, and let a worker deliver it"));

@@ -73,7 +73,9 @@ pub(super) fn of_calls(experiment: &Experiment, evidence: &CallEvidence, how: &s
 
 /// How often the repeated call has created something in each of these executions.
 pub(super) fn call_lines(evidence: &CallEvidence, executions: &[(String, &Execution)]) -> Vec<String> {
-    let call = evidence.repeated_call().unwrap_or_default();
+    let Some(call) = evidence.repeated_call() else {
+        return Vec::from_iter(evidence.wrong_call().map(|call| format!("With the fault, `{call}` never arrives.")));
+    };
     let counts =
         executions.iter().map(|(name, execution)| format!("  {name}: {}", outgoing::ids(execution, call).len()));
     [format!("The calls `{call}` that have got an id of their own:")].into_iter().chain(counts).collect()

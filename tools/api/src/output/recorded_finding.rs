@@ -12,6 +12,7 @@ use super::cause::Cause;
 use super::explanation::{Explanation, call_lines, decisive_fields, order_of_pair, statuses};
 use super::findings::{Counterexample, NamedBug};
 use super::row_lines::{RowTable, short};
+use crate::file::limits::ReachedLimit;
 use crate::file::recording::{StepId, endpoint_of};
 use crate::judging::evidence::{Evidence, StateEvidence};
 use crate::judging::model::{Execution, SerialModel};
@@ -35,14 +36,18 @@ pub(crate) struct RecordedViolation<'a> {
     pub earlier: Vec<String>,
     pub evidence: &'a Evidence,
     pub wait: Duration,
+    pub limit: Option<&'a ReachedLimit>,
+    /// Whether the second step is a page that was read beside the first.
+    pub is_beside_read: bool,
 }
 
 impl RecordedViolation<'_> {
     pub fn counterexample(&self) -> Counterexample {
-        let cause = Cause::find(self.evidence);
+        let cause = if self.is_beside_read { Cause::of_stale_page() } else { Cause::find(self.evidence) };
         let page_lines = self.page_lines();
         let is_only_in_rows = page_lines.is_empty() && matches!(self.evidence, Evidence::State(_));
         let mut start = Vec::from_iter(self.requests.iter().enumerate().map(|(at, it)| self.request_line(at, it)));
+        start.extend(self.limit.map(|limit| format!("For this, {}, so one more fits.", limit.describe())));
         start.extend(page_lines);
         start.push(self.response_line());
         if let Evidence::Calls(evidence) = self.evidence {
@@ -70,7 +75,16 @@ impl RecordedViolation<'_> {
 
     /// The sentence that names it.
     pub fn location(names: &[String], evidence: &Evidence) -> String {
-        RecordedViolation { names, requests: &[], earlier: Vec::new(), evidence, wait: Duration::ZERO }.bug().location
+        let violation = RecordedViolation {
+            names,
+            requests: &[],
+            earlier: Vec::new(),
+            evidence,
+            wait: Duration::ZERO,
+            limit: None,
+            is_beside_read: false,
+        };
+        violation.bug().location
     }
 
     fn trial(&self) -> &Execution {
@@ -98,6 +112,7 @@ impl RecordedViolation<'_> {
     fn bug(&self) -> NamedBug {
         let first = endpoint_of(&self.names[0]);
         let requests = match self.names.get(1) {
+            None if self.trial().has_worker_fault => format!("a fault in the worker that finishes `{first}`"),
             None if self.trial().retry.is_some() => format!("`{first}` fails halfway, and sending it again"),
             None => format!("`{first}` succeeds in spite of a fault, but"),
             Some(_) if self.has_second_user() => format!("`{first}` by two users at once"),
@@ -107,6 +122,9 @@ impl RecordedViolation<'_> {
         let kind = if self.names.len() == 2 { AnomalyType::RequestRace } else { AnomalyType::HalfDoneRequest };
         let location = match self.evidence {
             Evidence::State(evidence) => format!("{requests} leaves {}", damage(evidence)),
+            Evidence::Calls(it) if it.repeated_call().is_none() => {
+                format!("{requests} loses `{}`", it.wrong_call().unwrap_or_default())
+            }
             Evidence::Calls(it) => format!("{requests} calls `{}` too often", it.repeated_call().unwrap_or_default()),
             _ => format!("{requests}: both succeed at once, although in turn the second is refused"),
         };
@@ -114,7 +132,7 @@ impl RecordedViolation<'_> {
     }
 
     fn request_line(&self, index: usize, LiveRequest { request, .. }: &LiveRequest) -> String {
-        if index == 1 && self.names[0] == self.names[1] {
+        if index == 1 && self.names[0] == self.names[1] && self.requests[0].request.body == request.body {
             return "B: the same request".into();
         }
         let mut fields = request.body_fields();

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use stores::RowChange;
 
 use super::pairs::RequestPair;
-use crate::file::recording::{RecordingFile, StepId, endpoint_of};
+use crate::file::recording::{LearntStep, RecordingFile, StepId, StepRole, endpoint_of, limit_in};
 use crate::file::template::plain_text;
 use crate::judging::rows::RowReader;
 
@@ -51,6 +51,11 @@ impl WriteFootprint {
         footprint
     }
 
+    /// The tables in which a row with this key was written, or is the parent of one that was.
+    pub fn tables_with_key(&self, key: &str) -> Vec<&String> {
+        self.family.iter().filter(|(_, it)| it == key).map(|(table, _)| table).collect()
+    }
+
     /// What to add to the distance of two writes; `None` if they have nothing in common.
     fn extra_distance(&self, other: &WriteFootprint) -> Option<usize> {
         let is_unknown = self.rows.is_empty();
@@ -81,32 +86,73 @@ pub(crate) fn partners(writes: &[(usize, WriteFootprint)]) -> Vec<Vec<usize>> {
     writes.iter().enumerate().map(of_write).collect()
 }
 
+/// In the order of their turns.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum PairTier {
+    /// A double click or a second user. They need no outage and no luck, and show most bugs.
+    Same,
+    SameEdit,
+    AtLimit,
+    /// One of those for an operation that has had it in another step.
+    Again,
+    /// A partner or a reader.
+    Other,
+}
+
+struct PlannedPair {
+    tier: PairTier,
+    rank: usize,
+    index: usize,
+    other: StepId,
+    other_name: String,
+}
+
 /// The likeliest bugs first.
 pub(crate) fn ranked(file: &RecordingFile) -> Vec<RequestPair> {
-    let mut all = Vec::new();
-    for index in file.writes() {
-        let step = file.step(index);
-        all.push((0, index, StepId::first(index)));
-        all.extend((step.is_repeated && !is_page(&step.name)).then_some((0, index, StepId::second(index))));
-        all.extend(step.partners.iter().enumerate().map(|(rank, other)| (1 + rank, index, StepId::first(*other))));
-    }
-    all.sort_by_key(|(rank, _, other)| (*rank, !other.is_second_user));
+    let is_tested = |step: &LearntStep| step.role == StepRole::Write || step.is_single_use;
+    let tested = file.steps.iter().filter(|(_, step)| is_tested(step));
+    let mut all = Vec::from_iter(tested.flat_map(|(index, _)| pairs_of_step(file, *index)));
+    all.sort_by_key(|pair| (pair.rank, !pair.other.is_second_user));
     let mut repeats: BTreeMap<String, usize> = BTreeMap::new();
     let mut pairs = Vec::new();
-    for (rank, index, other) in all {
-        let operations = vec![file.name(StepId::first(index)), file.name(other)];
+    for PlannedPair { tier, rank, index, other, other_name } in all {
         let endpoints = BTreeSet::from([index, other.index].map(|index| handler(file, index)));
-        let group = format!("{endpoints:?} {} {}", other.index == index, other.is_second_user);
+        let limit = limit_in(&other_name).map(|number| format!(" limit {number}")).unwrap_or_default();
+        let group = format!("{endpoints:?} {} {}{limit}", other.index == index, other.is_second_user);
+        let operations = vec![file.name(StepId::first(index)), other_name];
         let count = repeats.entry(group.clone()).or_default();
         // The second user needs a replay of its own, so those pairs stay together.
         let rank = if other.is_second_user { 0 } else { rank + *count * RANKS_PER_REPEAT };
-        let rank = rank + if operations.iter().any(|name| is_page(name)) { RANKS_OF_PAGE } else { 0 };
+        let has_writing_page = [index, other.index].iter().any(|it| is_writing_page(file.step(*it)));
+        let rank = rank + if has_writing_page { RANKS_OF_PAGE } else { 0 };
+        let tier = if *count > 0 { tier.max(PairTier::Again) } else { tier };
         *count += 1;
-        // Double clicks and second users need no outage and no luck, and show most bugs.
-        pairs.push((rank, RequestPair { operations, group, is_urgent: other.index == index }));
+        pairs.push(((tier, rank), RequestPair { operations, group, is_urgent: tier != PairTier::Other }));
     }
-    pairs.sort_by_key(|(rank, pair)| (!pair.is_urgent, *rank));
+    pairs.sort_by_key(|(order, _)| *order);
     pairs.into_iter().map(|(_, pair)| pair).collect()
+}
+
+fn pairs_of_step(file: &RecordingFile, index: usize) -> Vec<PlannedPair> {
+    let step = file.step(index);
+    let pair = |tier, rank, other| PlannedPair { tier, rank, index, other, other_name: file.name(other) };
+    let same = if step.is_edit { PairTier::SameEdit } else { PairTier::Same };
+    let mut all = vec![pair(same, 0, StepId::first(index))];
+    if step.is_repeated && step.role == StepRole::Write && !is_page(&step.name) {
+        all.push(pair(same, 0, StepId::second(index)));
+    }
+    for number in step.numbers.iter().map(Some).chain(step.is_cumulative.then_some(None)) {
+        let other = StepId { index, is_second_user: number.is_some_and(|it| it.is_shared) };
+        all.push(PlannedPair { other_name: file.name_at_limit(index, number), ..pair(PairTier::AtLimit, 0, other) });
+    }
+    for others in [&step.partners, &step.readers] {
+        all.extend(others.iter().enumerate().map(|(rank, it)| pair(PairTier::Other, 1 + rank, StepId::first(*it))));
+    }
+    all
+}
+
+fn is_writing_page(step: &LearntStep) -> bool {
+    step.role == StepRole::Write && is_page(&step.name)
 }
 
 /// One write of each endpoint comes before the second of any.

@@ -23,7 +23,8 @@ pub enum TestName {
 #[serde(tag = "end", rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum TestEnd {
-    /// Its partner is refused in that state even when it is sent first, or no fault can hit its calls.
+    /// Its partner is refused in that state even when it is sent first, no fault can hit its calls, or
+    /// there is no such limit.
     Impossible,
     /// It could not be sent or judged.
     Blocked {
@@ -56,6 +57,9 @@ pub struct TestLedger {
     /// The list `untested` of the API file.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     accepted: BTreeSet<String>,
+    /// The limits that were found or could not be tried, in words.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    limits: BTreeSet<String>,
 }
 
 /// A recorded write that was not tested, or not in every way.
@@ -135,6 +139,16 @@ impl TestLedger {
             self.leave_out(step, reason);
         }
         self.accepted.extend(other.accepted.iter().cloned());
+        self.limits.extend(other.limits.iter().cloned());
+    }
+
+    /// The limits that the tests have found, each with how it was reached.
+    pub fn limits(&self) -> impl Iterator<Item = &str> {
+        self.limits.iter().map(String::as_str)
+    }
+
+    pub(crate) fn add_limit(&mut self, description: String) {
+        self.limits.insert(description);
     }
 
     /// What keeps a search with these pairs of a recording from passing, unless it is accepted: each write that

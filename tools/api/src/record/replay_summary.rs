@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 const MAX_LISTED: usize = 8;
-const STARTS_ANEW: &str = "state: the recorded pages, because no rows of PostgreSQL or MariaDB are compared. Each trial \
+const STARTS_ANEW: &str = "state: the recorded pages, because no rows of an SQL database are compared. Each trial \
     starts the system anew, which is much slower";
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -30,6 +30,9 @@ pub(crate) struct ReplaySummary {
     pub outside_hosts: BTreeMap<String, String>,
     /// Where the browser has sent requests that are left out.
     pub foreign_origins: BTreeSet<String>,
+    /// Like `WebSocket to app:8000`.
+    pub unread_connections: BTreeSet<String>,
+    pub secure_origins: BTreeSet<String>,
 }
 
 impl ReplaySummary {
@@ -48,6 +51,8 @@ impl ReplaySummary {
             outside.map(|(host, step)| format!("step {step} needs an outside host, which it cannot reach: {host}")),
         );
         lines.extend(listed("left out: the requests to other hosts", self.foreign_origins.iter()));
+        lines.extend(listed("left out, with any writes in them", self.unread_connections.iter()));
+        lines.extend(listed("replayed without TLS and HTTP/2", self.secure_origins.iter()));
         lines.extend(self.store_problems.iter().cloned());
         lines.push(listed("state", self.stores.iter()).unwrap_or(STARTS_ANEW.into()));
         if self.stores.iter().any(|store| store.starts_with("Redis")) {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::file::recording::endpoint_of;
+use crate::file::recording::{StepId, endpoint_of};
 use crate::proposing::recorded_pairs::is_page;
 
 /// A trial of a recording that has had a wrong outcome after an undo.
@@ -58,7 +58,8 @@ impl ApiSuspect {
     }
 
     fn is_double_click(&self) -> bool {
-        self.operations.first() == self.operations.last()
+        let step = |name: Option<&String>| name.map(|name| (StepId::from_name(name), endpoint_of(name).to_string()));
+        step(self.operations.first()) == step(self.operations.last())
     }
 }
 

@@ -6,7 +6,7 @@ use base::Time;
 use http_driver::cookies::SiteCookies;
 
 use super::correlation::alignment::hidden_fields;
-use super::correlation::{LiveValues, is_token};
+use super::correlation::{Fit, LiveValue, LiveValues, is_token};
 use super::request::{RecordedRequest, ValueContext, percent_decoded};
 use super::source::{RecordedStep, Recording};
 use crate::file::template::{plain_text, scalar_fields};
@@ -20,12 +20,23 @@ pub(crate) struct Browsers {
 
 #[derive(Clone, Default)]
 struct UserSession {
-    cookies: SiteCookies,
+    /// By the name of the host. As in a browser, its ports share them.
+    cookies: BTreeMap<String, SiteCookies>,
+    /// Where each step was last sent, by its name, unless that is as recorded. The path of a cookie may have an id.
+    targets: BTreeMap<String, String>,
     /// For a recording without bodies: the last token of each hidden field, with its step.
     form_tokens: BTreeMap<String, (String, usize)>,
-    /// For a recording without `Authorization`: the token of the last login, with its step.
-    login_token: Option<(String, usize)>,
+    /// For a recording without `Authorization`.
+    login_token: Option<LoginToken>,
     needs_authorization: bool,
+}
+
+#[derive(Clone)]
+struct LoginToken {
+    /// The field of the response that had it. A refresh hands out the next one there.
+    field: String,
+    text: String,
+    step: usize,
 }
 
 /// The request of a step, with live values.
@@ -35,6 +46,8 @@ pub(crate) struct LiveRequest {
     pub request: RecordedRequest,
     /// The steps whose responses had those values.
     pub sources: BTreeSet<usize>,
+    /// The ids that it has from responses, also those that are as recorded, each with its step.
+    pub received_ids: BTreeSet<(usize, String)>,
 }
 
 impl Browsers {
@@ -45,12 +58,19 @@ impl Browsers {
     /// `shared` has the values that these users have not got themselves.
     pub fn fill(&mut self, step: &RecordedStep, shared: Option<&LiveValues>, now: Time) -> LiveRequest {
         let user = self.users.entry(step.user).or_default();
-        let mut cookies = user.cookies_for(&step.request.target, now);
-        let csrf_cookie = cookies.iter().find(|(name, _)| is_csrf_name(name)).map(|(_, value)| percent_decoded(value));
+        let csrf_cookie = user.cookies_for(step, now).into_iter().find(|(name, _)| is_csrf_name(name));
+        let csrf_cookie = csrf_cookie.map(|(_, value)| percent_decoded(&value));
         let mut sources = BTreeSet::new();
+        let mut received_ids = BTreeSet::new();
         let mut live_value = |context: &ValueContext, recorded: &str| {
-            let known = self.values.get(context, recorded).or_else(|| shared?.get(context, recorded));
-            let known = known.map(|it| (it.text.clone(), it.step));
+            let found = [Some(&self.values), shared].map(|values| values?.get(step, context, recorded));
+            let known = found.into_iter().flatten().min_by_key(|(fit, _)| *fit == Fit::AnyId);
+            if let Some((Fit::Exact | Fit::Kind, LiveValue { step, text, .. })) = known
+                && (context.is_id || is_token(text))
+            {
+                received_ids.insert((*step, text.clone()));
+            }
+            let known = known.map(|(_, it)| (it.text.clone(), it.step));
             let Some((text, source)) = known.or_else(|| user.form_tokens.get(&context.name).cloned()) else {
                 let is_csrf_header = is_csrf_name(&context.name) && step.request.header(&context.name).is_some();
                 return if is_csrf_header { csrf_cookie.clone() } else { None };
@@ -64,16 +84,19 @@ impl Browsers {
             Some(text)
         };
         let mut request = step.request.with_values(&mut live_value);
-        for (name, value) in &step.own_cookies {
-            if cookies.iter().all(|(known, _)| known != name) {
-                cookies.push((name.clone(), live_value(&ValueContext::default(), value).unwrap_or(value.clone())));
-            }
-        }
+        let live_cookie = |(name, value): &(String, String)| {
+            (name.clone(), live_value(&ValueContext::default(), value).unwrap_or(value.clone()))
+        };
+        let mut own_cookies = Vec::from_iter(step.own_cookies.iter().map(live_cookie));
+        user.set_target(step, &request.target);
+        let mut cookies = user.cookies_for(step, now);
+        own_cookies.retain(|(name, _)| cookies.iter().all(|(known, _)| known != name));
+        cookies.append(&mut own_cookies);
         if !cookies.is_empty() {
             let pairs = Vec::from_iter(cookies.iter().map(|(name, value)| format!("{name}={value}")));
             request.headers.push(("Cookie".into(), pairs.join("; ")));
         }
-        if let Some((token, source)) = &user.login_token
+        if let Some(LoginToken { text: token, step: source, .. }) = &user.login_token
             && user.needs_authorization
             && request.header("authorization").is_none()
         {
@@ -81,41 +104,41 @@ impl Browsers {
             sources.insert(*source);
         }
         request.header("authorization").into_iter().for_each(plan::secret::register_token);
-        LiveRequest { name: step.name.clone(), request, sources }
+        LiveRequest { name: step.name.clone(), request, sources, received_ids }
     }
 
     /// Returns whether the user's cookies have changed.
-    pub fn store_cookies(&mut self, user: usize, target: &str, response: &ApiResponse, now: Time) -> bool {
-        let user = self.users.entry(user).or_default();
-        let before = user.cookies_for(target, now);
+    pub fn store_cookies(&mut self, step: &RecordedStep, response: &ApiResponse, now: Time) -> bool {
+        let user = self.users.entry(step.user).or_default();
+        let before = user.cookies_for(step, now);
         let date = response.headers("date").next();
-        response.headers("set-cookie").for_each(|header| user.cookies.store(header, target, date, now));
+        let target = user.target(step);
+        response.headers("set-cookie").for_each(|header| user.jar(step).store(header, &target, date, now));
         response.cookies().any(|(name, value)| !before.contains(&(name.into(), value.into())))
     }
 
     /// Takes the tokens and ids from the response to the step with this index.
     pub fn learn(&mut self, index: usize, step: &RecordedStep, response: &ApiResponse) {
-        // The response to a sign-up or a login is about an account, whatever its path is.
-        self.values.learn(
-            index,
-            if step.has_password { "/users" } else { &step.request.target },
-            [&step.response, response],
-        );
+        self.values.learn(index, step, response);
         let user = self.users.entry(step.user).or_default();
         if step.response.text.is_empty() {
             let fields =
                 hidden_fields(&response.text).into_iter().filter(|(name, _)| plan::secret::is_secret_name(name));
             user.form_tokens.extend(fields.map(|(name, mut values)| (name, (values.remove(0), index))));
         }
-        if step.has_password {
-            let is_access_token =
-                |name: &str| openapi::has_word(name, &["token", "jwt", "access"]) && !name.contains("refresh");
-            let mut fields = scalar_fields(&response.json).into_iter().map(|(name, value)| (name, plain_text(&value)));
-            if let Some((_, token)) = fields.find(|(name, text)| is_access_token(name) && is_token(text)) {
-                plan::secret::register_token(&token);
-                user.login_token = Some((token, index));
+        if let Some((field, text)) = access_token(response) {
+            let is_refresh = user.login_token.as_ref().is_some_and(|old| old.field == field && field != "token");
+            // That is what a token endpoint of OAuth calls it.
+            if step.has_password || is_refresh || field == "access_token" {
+                plan::secret::register_token(&text);
+                user.login_token = Some(LoginToken { field, text, step: index });
             }
         }
+    }
+
+    /// Exchanges the browser of one user with that of the same user in another replay.
+    pub fn swap_session(&mut self, other: &mut Browsers, user: usize) {
+        std::mem::swap(self.users.entry(user).or_default(), other.users.entry(user).or_default());
     }
 
     /// Browsers leave `Authorization` out of their exports. Returns whether the user sends one from now on.
@@ -127,12 +150,41 @@ impl Browsers {
 }
 
 impl UserSession {
-    fn cookies_for(&mut self, target: &str, now: Time) -> Vec<(String, String)> {
-        self.cookies.matching(target, now).into_iter().map(|(name, value)| (name.into(), value.into())).collect()
+    fn cookies_for(&mut self, step: &RecordedStep, now: Time) -> Vec<(String, String)> {
+        let target = self.target(step);
+        let cookies = self.jar(step).matching(&target, now);
+        cookies.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
+    }
+
+    fn target(&self, step: &RecordedStep) -> String {
+        self.targets.get(&step.name).unwrap_or(&step.request.target).clone()
+    }
+
+    fn set_target(&mut self, step: &RecordedStep, target: &str) {
+        if target == step.request.target {
+            self.targets.remove(&step.name);
+        } else {
+            self.targets.insert(step.name.clone(), target.into());
+        }
+    }
+
+    /// Subdomains share one, since a cookie may be for their parent.
+    fn jar(&mut self, step: &RecordedStep) -> &mut SiteCookies {
+        let name = step.host().split(':').next().unwrap_or_default().replace("127.0.0.1", "localhost");
+        let site = Vec::from_iter(name.rsplit('.').take(2)).join(".");
+        self.cookies.entry(site).or_default()
     }
 }
 
-fn is_csrf_name(name: &str) -> bool {
+/// The field of a response that seems to have an access token, and that token.
+pub(crate) fn access_token(response: &ApiResponse) -> Option<(String, String)> {
+    let is_access_token =
+        |name: &str| openapi::has_word(name, &["token", "jwt", "access"]) && !name.contains("refresh");
+    let mut fields = scalar_fields(&response.json).into_iter().map(|(name, value)| (name, plain_text(&value)));
+    fields.find(|(name, text)| is_access_token(name) && is_token(text))
+}
+
+pub(crate) fn is_csrf_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     name.contains("csrf") || name.contains("xsrf")
 }

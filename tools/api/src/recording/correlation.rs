@@ -2,7 +2,8 @@
 //!
 //! Each live response is laid beside the recorded one. Where it has another value at the same place,
 //! later requests send that one. A long value is replaced wherever it stands. A short one, such as `7`,
-//! is replaced only in a field of the same name, or as the id of the same kind of object.
+//! is replaced only in a field of the same name, or as the id of the same kind of object. What the same user
+//! or test has got counts first, and an id of no known kind never comes from a test that ran at the same time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +11,8 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::request::{MAX_NESTING, ValueContext, parts, percent_decoded};
-use super::second_user::names_account;
+use super::second_user::{OwnValue, names_account};
+use super::source::{RecordedStep, TestSpan};
 use crate::file::template::plain_text;
 use crate::judging::answers::ApiResponse;
 
@@ -34,6 +36,18 @@ pub(crate) struct LiveValue {
     pub step: usize,
     context: ValueContext,
     origin: ValueOrigin,
+    /// Who has got it.
+    user: usize,
+    test: TestSpan,
+}
+
+/// How well a value suits a field, from the best.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Fit {
+    Exact,
+    /// It is the id of the same kind of object.
+    Kind,
+    AnyId,
 }
 
 /// How a value was found, from the least certain way.
@@ -48,12 +62,17 @@ enum ValueOrigin {
     Json,
     /// The user has typed it, so no response changes it.
     Typed,
+    /// The same, and no response had it before. So it means the same in any field.
+    Invented,
 }
 
 /// Compares the two responses to one step.
 struct ResponseComparison<'a> {
     values: &'a mut LiveValues,
     step: usize,
+    recorded: &'a RecordedStep,
+    /// The short ids in its request, each with its noun.
+    sent_ids: BTreeSet<(String, String)>,
 }
 
 pub(crate) fn is_token(text: &str) -> bool {
@@ -65,16 +84,19 @@ impl LiveValues {
         LiveValues { wanted, known: BTreeMap::new() }
     }
 
-    pub fn get(&self, context: &ValueContext, recorded: &str) -> Option<&LiveValue> {
+    /// What a step sends in place of a recorded value.
+    pub fn get(&self, step: &RecordedStep, context: &ValueContext, recorded: &str) -> Option<(Fit, &LiveValue)> {
         let mut all = self.known.get(recorded)?.iter().rev();
-        if let Some(typed) = all.clone().find(|it| it.origin == ValueOrigin::Typed) {
+        if let Some(typed) = all.clone().find(|it| it.origin >= ValueOrigin::Typed) {
             // The account `user` is not meant by `/user/login`, nor by `role=user`.
-            let is_meant =
+            let is_account =
                 recorded.contains('@') || (context.is_id && context.name != "/") || names_account(&context.name);
-            return is_meant.then_some(typed);
+            let is_unmistakable = typed.origin == ValueOrigin::Invented && (context.is_id || is_token(recorded));
+            let is_meant = is_account || is_unmistakable || context.name == typed.context.name;
+            return (is_meant && !context.is_password()).then_some((Fit::Exact, typed));
         }
         if is_token(recorded) {
-            return all.next();
+            return Some((Fit::Exact, all.next()?));
         }
         if context.name.is_empty() {
             return None;
@@ -84,27 +106,41 @@ impl LiveValues {
             let has_name = it.context.name == context.name;
             let has_noun = it.context.noun == context.noun;
             if has_name && (has_noun || it.origin == ValueOrigin::Named) {
-                Some(0)
+                Some(Fit::Exact)
             } else if it.origin != ValueOrigin::Text && has_noun && (it.context.is_id || context.is_id) {
-                Some(1)
+                Some(Fit::Kind)
             } else {
                 // The id of an account is seldom meant where another noun stands.
                 let is_other_kind = names_account(&it.context.noun) && !PERSON_NOUNS.contains(&context.noun.as_str());
-                (is_in_json && context.is_id && it.context.is_id && !is_other_kind).then_some(2)
+                let are_ids = is_in_json && context.is_id && it.context.is_id;
+                (are_ids && !is_other_kind && !it.test.runs_beside(step.test)).then_some(Fit::AnyId)
             }
         };
-        all.filter(|it| fit(it).is_some()).min_by_key(|it| fit(it))
+        let rank =
+            |(fit, it): &(Fit, &LiveValue)| (*fit == Fit::AnyId, it.test != step.test, it.user != step.user, *fit);
+        all.filter_map(|it| Some((fit(it)?, it))).min_by_key(rank)
     }
 
-    /// From now on, the user types `text` in place of a recorded value.
-    pub fn set_typed(&mut self, recorded: &str, text: &str, step: usize) {
-        let value = LiveValue { text: text.into(), step, context: ValueContext::default(), origin: ValueOrigin::Typed };
-        self.known.insert(recorded.into(), vec![value]);
+    /// From now on, the second user types another text in place of a recorded one.
+    pub fn set_typed(&mut self, own: &OwnValue) {
+        let value = LiveValue {
+            text: own.text.clone(),
+            step: own.step,
+            context: ValueContext::default().field(&own.field),
+            origin: if own.is_invented { ValueOrigin::Invented } else { ValueOrigin::Typed },
+            user: 0,
+            test: TestSpan::default(),
+        };
+        self.known.insert(own.recorded.clone(), vec![value]);
     }
 
-    pub fn learn(&mut self, step: usize, target: &str, [recorded, live]: [&ApiResponse; 2]) {
-        let mut comparison = ResponseComparison { values: self, step };
-        let context = ValueContext::of_target(target);
+    pub fn learn(&mut self, index: usize, step: &RecordedStep, live: &ApiResponse) {
+        let recorded = &step.response;
+        let sent = step.request.body_fields().into_iter().filter(|(context, text)| context.is_id && !is_token(text));
+        let sent_ids = sent.map(|(context, text)| (context.noun, text)).collect();
+        let mut comparison = ResponseComparison { values: self, step: index, recorded: step, sent_ids };
+        // The response to a sign-up or a login is about an account, whatever its path is.
+        let context = ValueContext::of_target(if step.has_password { "/users" } else { &step.request.target });
         comparison.add_named(&context, [recorded, live].map(header_values));
         if !recorded.json.is_null() {
             return comparison.add_json(&context, [&recorded.json, &live.json], ValueOrigin::Json);
@@ -116,6 +152,10 @@ impl LiveValues {
 }
 
 impl ResponseComparison<'_> {
+    fn live_text(&self, context: &ValueContext, old: &str) -> Option<String> {
+        Some(self.values.get(self.recorded, context, old)?.1.text.clone())
+    }
+
     fn add_named(&mut self, outer: &ValueContext, [recorded, live]: [BTreeMap<String, Vec<String>>; 2]) {
         for (name, olds) in &recorded {
             let Some(news) = live.get(name) else { continue };
@@ -139,14 +179,14 @@ impl ResponseComparison<'_> {
         match pair {
             [Value::Object(recorded), Value::Object(live)] => {
                 for (name, old) in recorded {
-                    let live_name = self.values.get(&ValueContext::default(), name).map_or(name, |it| &it.text);
-                    if let Some(new) = live.get(live_name) {
+                    let live_name = self.live_text(&ValueContext::default(), name);
+                    if let Some(new) = live.get(live_name.as_ref().unwrap_or(name)) {
                         self.add_json(&context.field(name), [old, new], origin);
                     }
                 }
             }
             [Value::Array(recorded), Value::Array(live)] => {
-                let translate = |context: &ValueContext, old: &str| Some(self.values.get(context, old)?.text.clone());
+                let translate = |context: &ValueContext, old: &str| self.live_text(context, old);
                 for pair in alignment::similar_items(context, [recorded, live], &translate) {
                     self.add_json(context, pair, ValueOrigin::Listed);
                 }
@@ -160,7 +200,13 @@ impl ResponseComparison<'_> {
     }
 
     fn add(&mut self, context: &ValueContext, [old, new]: [&str; 2], origin: ValueOrigin, depth: usize) {
-        self.store(old, LiveValue { text: new.into(), step: self.step, context: context.clone(), origin });
+        let RecordedStep { user, test, .. } = *self.recorded;
+        let mut value = LiveValue { text: new.into(), step: self.step, context: context.clone(), origin, user, test };
+        // `setShippingMethod` gets the id of a method, and may answer with that of an order.
+        if context.is_id && self.sent_ids.contains(&(context.noun.clone(), old.into())) {
+            value.context.noun.clear();
+        }
+        self.store(old, value);
         if old == new || depth == 0 {
             return;
         }
@@ -187,13 +233,13 @@ impl ResponseComparison<'_> {
         let known = self.values.known.entry(old.into()).or_default();
         let is_same = |it: &LiveValue| {
             let has_context = it.context.name == value.context.name && it.context.noun == value.context.noun;
-            is_token(old) || has_context || it.origin == ValueOrigin::Typed
+            is_token(old) || (has_context && it.user == value.user) || it.origin >= ValueOrigin::Typed
         };
         if let Some(index) = known.iter().position(is_same) {
             let is_long_id = is_token(old) && value.context.is_id;
             let is_reloaded = value.origin == ValueOrigin::Text && known[index].step == value.step && is_token(old);
             let may_change = (value.origin >= ValueOrigin::Named || is_reloaded) && !is_long_id;
-            if !may_change || known[index].origin == ValueOrigin::Typed || known[index].text == value.text {
+            if !may_change || known[index].origin >= ValueOrigin::Typed || known[index].text == value.text {
                 return;
             }
             known.remove(index);

@@ -44,7 +44,10 @@ impl ReplayMismatch<'_> {
         let stale = self.unreplaced_tokens(recording);
         let has_handed_out = |head: &str, body: &str| stale.iter().any(|it| head.contains(it) || body.contains(it));
         if let Some(other) = recording.foreign.iter().find(|it| has_handed_out(&it.response_head, &it.content)) {
-            return format!("it sends a value from {}, and requests to other hosts are left out", other.origin);
+            return format!(
+                "it sends a value from {}, and requests to hosts outside the project are left out",
+                other.origin
+            );
         }
         if step.lacks_body {
             return "the file lacks the body of this request. `assize run --record` keeps it".into();
@@ -62,7 +65,9 @@ impl ReplayMismatch<'_> {
                 "it sends a token or an id, and the file lacks the bodies of responses. Save it with content".into()
             }
             _ if stale.is_empty() || live.status == 404 => format!("it needs {OLD_DATA}"),
-            _ => format!("it sends a token that a script computes or a mail has brought, or it needs {OLD_DATA}"),
+            _ => {
+                format!("it sends a token that a script computes or that no recorded page had, or it needs {OLD_DATA}")
+            }
         }
     }
 

@@ -1,19 +1,21 @@
-//! Reads HAR files into the steps of one recording.
+//! Makes the steps of one recording from HAR files.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use import::RecordedExchange;
 use plan::secret::{REDACTED, Secrets, is_card_number, is_secret_parameter};
-use runner::TextFile;
 
 use self::users::UserTracker;
 use super::correlation::alignment::password_fields;
+use super::har_file;
+use super::origins::host_of;
 use super::request::{RecordedRequest, base64_decoded, xml_text_after};
 use crate::judging::answers::ApiResponse;
 use crate::text::path_shape;
 
+mod test_spans;
 mod users;
 
 /// Five requests a second for an hour, beside the assets.
@@ -24,12 +26,26 @@ const DROPPED_HEADERS: &str = "accept-encoding connection content-length cookie 
 /// By these fields, applications with one path tell their requests apart.
 const ACTION_FIELDS: [&str; 8] = ["route", "controller", "action", "method", "op", "do", "mode", "_method"];
 
+#[derive(Default)]
 pub(crate) struct Recording {
     pub steps: Vec<RecordedStep>,
     /// The requests to other hosts.
     pub foreign: Vec<RecordedExchange>,
     /// All values that the steps send.
     pub values: Arc<BTreeSet<String>>,
+    /// The connections that have no steps, like `WebSocket to app:8000`.
+    pub left_out: BTreeSet<String>,
+    /// The origins of steps that were recorded with TLS.
+    pub secure_origins: BTreeSet<String>,
+    /// For each word of the values: the step that has sent it first, or `None` if a response had it before.
+    inventors: OnceLock<HashMap<String, Option<usize>>>,
+}
+
+/// The indices of the first and the last step of one test.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct TestSpan {
+    pub first: usize,
+    pub last: usize,
 }
 
 #[derive(Clone, Default)]
@@ -38,6 +54,9 @@ pub(crate) struct RecordedStep {
     pub name: String,
     /// The number of its cookie jar.
     pub user: usize,
+    pub test: TestSpan,
+    /// Empty if the file does not say.
+    pub connection: String,
     pub request: RecordedRequest,
     /// The cookies that it sent and that no recorded response had set.
     pub own_cookies: Vec<(String, String)>,
@@ -51,40 +70,26 @@ pub(crate) struct RecordedStep {
     pub lacks_content: bool,
 }
 
-/// The origin of the application in a HAR file, like `http://localhost:8000`.
-///
-/// # Errors
-/// What is wrong with the file.
-pub fn recorded_origin(file: &str) -> Result<String, String> {
-    Ok(read_file(file)?.into_iter().find(|it| !it.is_foreign).unwrap_or_default().origin)
-}
-
-fn read_file(file: &str) -> Result<Vec<RecordedExchange>, String> {
-    let unreadable = |error: std::io::Error| format!("the recording `{file}` cannot be read: {error}");
-    if std::fs::metadata(file).map_err(unreadable)?.len() > import::MAX_INPUT_BYTES as u64 {
-        let limit = import::MAX_INPUT_BYTES >> 20;
-        return Err(format!("`{file}` is larger than the {limit} MiB that a recording may have; record a shorter one"));
-    }
-    if file.ends_with(".zip") {
-        return Err(format!("`{file}` is an archive; let Playwright save a `.har` with its content embedded"));
-    }
-    let text = TextFile::read(file).map_err(unreadable)?.text;
-    let exchanges = import::read_recording(&text).map_err(|it| format!("`{file}`: {}; {}", it.message, it.help))?;
-    if exchanges.iter().all(|it| it.is_foreign) {
-        return Err(format!("`{file}` has no request that a server has answered, beside images, styles and scripts"));
-    }
-    Ok(exchanges)
-}
-
 impl Recording {
-    /// Also registers its secrets.
-    pub fn read(files: &[String]) -> Result<Recording, String> {
-        let files: Vec<_> = files.iter().map(|file| read_file(file)).collect::<Result<_, _>>()?;
+    /// Also registers its secrets. Beside those to the application, the requests to `further_hosts` are steps.
+    pub fn read(paths: &[String], further_hosts: &[String]) -> Result<Recording, String> {
+        let mut files = Vec::new();
+        let mut left_out = BTreeSet::new();
+        for path in paths {
+            let mut traffic = har_file::read(path)?;
+            for exchange in &mut traffic.exchanges {
+                exchange.is_foreign &= !further_hosts.iter().any(|host| host == host_of(&exchange.origin));
+            }
+            files.push(traffic.exchanges);
+            left_out.append(&mut traffic.left_out);
+        }
+        let own = files.iter().flatten().filter(|it| !it.is_foreign).map(|it| &it.origin);
+        let secure_origins = own.filter(|origin| origin.starts_with("https:")).cloned().collect();
         let count = files.iter().flatten().filter(|it| !it.is_foreign).count();
         if count > MAX_STEPS {
             return Err(format!("the recording has {count} requests, and may have {MAX_STEPS}; record a shorter one"));
         }
-        Ok(Recording::from_exchanges(files))
+        Ok(Recording { left_out, secure_origins, ..Recording::from_exchanges(files) })
     }
 
     /// The files are merged by time. Each has users of its own.
@@ -94,13 +99,10 @@ impl Recording {
         let mut users = UserTracker::default();
         for mut exchanges in files {
             foreign.extend(exchanges.extract_if(.., |it| it.is_foreign));
-            users.begin_file(exchanges.iter().any(|it| !it.cookies.is_empty()));
-            for exchange in exchanges {
-                let started_ms = exchange.started_ms;
-                let mut step = RecordedStep::new(exchange);
-                users.assign(&mut step);
-                timed.push((started_ms, step));
-            }
+            let times = Vec::from_iter(exchanges.iter().map(|exchange| exchange.started_ms));
+            let mut steps = Vec::from_iter(exchanges.into_iter().map(RecordedStep::new));
+            users.assign_file(&mut steps);
+            timed.extend(times.into_iter().zip(steps));
         }
         timed.sort_by_key(|(started_ms, _)| *started_ms);
         let mut last_ms = i64::MAX;
@@ -111,8 +113,52 @@ impl Recording {
             last_ms = started_ms;
         }
         let values = Arc::new(scan_values(&mut steps));
-        Recording { steps, foreign, values }
+        test_spans::assign(&mut steps);
+        Recording { steps, foreign, values, ..Recording::default() }
     }
+
+    /// The step in which a user or a script has made up a value. `None` if it may come from the application.
+    pub fn inventor_of(&self, value: &str) -> Option<usize> {
+        let inventors = self.inventors.get_or_init(|| self.find_inventors());
+        words(value).filter_map(|word| *inventors.get(word)?).max()
+    }
+
+    fn find_inventors(&self) -> HashMap<String, Option<usize>> {
+        let mut unseen: BTreeSet<&str> = self.values.iter().flat_map(|value| words(value)).collect();
+        let mut all = HashMap::new();
+        for (index, RecordedStep { request, response, .. }) in self.steps.iter().enumerate() {
+            let sent = request.values();
+            let sent = sent.iter().flat_map(|(_, value)| words(value)).map(|word| (word, Some(index)));
+            let received = words(&response.head).chain(words(&response.text)).map(|word| (word, None));
+            let new = sent.chain(received).filter(|(word, _)| unseen.remove(*word));
+            all.extend(new.map(|(word, inventor)| (word.to_string(), inventor)));
+        }
+        all
+    }
+
+    /// The steps of a login at another service, as with OpenID Connect: the pages there, and the way back.
+    pub fn steps_of_login_service(&self) -> BTreeSet<usize> {
+        let with_password = BTreeSet::from_iter(self.steps.iter().filter(|it| it.has_password).map(RecordedStep::host));
+        let mut hosts = BTreeSet::new();
+        let mut callbacks = BTreeSet::new();
+        for step in self.steps.iter().filter(|step| with_password.contains(step.host())) {
+            if let Some(url) = step.response.redirect().filter(|url| !["", step.host()].contains(&host_of(url))) {
+                hosts.insert(step.host());
+                callbacks.insert(url);
+            }
+        }
+        let is_of_login = |step: &RecordedStep| {
+            let is_redirect = step.is_read && step.response.redirect().is_some();
+            let leads_there = step.response.redirect().is_some_and(|url| hosts.contains(host_of(url)));
+            let is_page_there = step.is_read && hosts.contains(step.host());
+            is_page_there || (is_redirect && leads_there) || callbacks.contains(step.url().as_str())
+        };
+        (0..self.steps.len()).filter(|index| is_of_login(&self.steps[*index])).collect()
+    }
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|it: char| !it.is_alphanumeric()).filter(|word| !word.is_empty())
 }
 
 /// Registers the secrets, marks the steps with passwords, and returns all values.
@@ -155,6 +201,19 @@ fn wrapped_passwords(request: &RecordedRequest) -> impl Iterator<Item = String> 
 }
 
 impl RecordedStep {
+    pub fn host(&self) -> &str {
+        self.request.header("host").unwrap_or_default()
+    }
+
+    fn url(&self) -> String {
+        format!("http://{}{}", self.host(), self.request.target)
+    }
+
+    /// The token in its `Authorization`.
+    pub fn bearer_token(&self) -> Option<&str> {
+        self.request.header("authorization")?.split(' ').next_back()
+    }
+
     pub fn is_logout(&self) -> bool {
         self.is_named_like(&["logout", "signout"])
     }
@@ -178,6 +237,7 @@ impl RecordedStep {
             is_read: request.method == "GET" || graphql.is_some_and(|(is_mutation, _)| !is_mutation),
             request,
             own_cookies: exchange.cookies,
+            connection: exchange.connection,
             response: ApiResponse::from_parts(status, exchange.response_head, exchange.content),
             lacks_body: exchange.lacks_body,
             lacks_content: exchange.lacks_content,
@@ -188,7 +248,7 @@ impl RecordedStep {
 
 /// Applications compare `Origin` and `Referer` with `Host`, so all three stay, but without TLS.
 fn replayed_headers(exchange: &RecordedExchange) -> Vec<(String, String)> {
-    let host = exchange.origin.split("//").last().unwrap_or_default();
+    let host = host_of(&exchange.origin);
     let mut headers = vec![("Host".to_string(), host.to_string())];
     for (name, value) in &exchange.headers {
         let lower = name.to_ascii_lowercase();

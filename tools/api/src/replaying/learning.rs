@@ -10,8 +10,10 @@ use runner::calls::CallRecord;
 use super::compared::{Behaviour, StepKind};
 use super::replay::Replay;
 use super::watching::{self, WatchedReplay, WatchedStep};
+use super::{ownership, quantities, single_use};
 use crate::abort::Sent;
-use crate::file::recording::StepRole;
+use crate::file::recording::{StepRole, endpoint_of};
+use crate::file::template::plain_text;
 use crate::judging::answers::ApiResponse;
 use crate::judging::bookkeeping::is_named_like_bookkeeping;
 use crate::judging::outgoing::OutgoingCall;
@@ -20,14 +22,17 @@ use crate::proposing::recorded_pairs::{self, WriteFootprint};
 use crate::record::ledger::TestLedger;
 use crate::record::replay_summary::ReplaySummary;
 use crate::recording::mismatch::ReplayMismatch;
-use crate::recording::second_user;
+use crate::recording::origins::is_local;
+use crate::recording::second_user::{self, UserEvidence};
 use crate::text::{is_variable, names_table, path_shape};
 
 /// Fills in the steps of the replay's file. Unless `keeps_ignored`, it also chooses what is compared. The
 /// ledger gets the writes that cannot be tested.
 pub(crate) async fn learn(replay: &mut Replay, keeps_ignored: bool, ledger: &mut TestLedger) -> Sent<ReplaySummary> {
     let whole = watching::watch(replay).await?;
-    choose_compared(replay, &whole, keeps_ignored);
+    replay.file.first_keys = replay.first_keys;
+    let login_steps = replay.recording.steps_of_login_service();
+    choose_compared(replay, &whole, &login_steps, keeps_ignored);
     let watched = &whole.steps;
     // A database that no write changes is not the state, unless the writes were refused.
     let is_refused =
@@ -39,21 +44,27 @@ pub(crate) async fn learn(replay: &mut Replay, keeps_ignored: bool, ledger: &mut
         replay.file.keys.clear();
     }
     for (index, step) in watched.iter().enumerate() {
-        let (lag, tables) = (lag(replay, step), tables_read(replay, step));
+        let (lag, tables) = (lag(replay, &whole, index), tables_read(replay, step));
         let name = replay.recording.steps[index].name.clone();
         let is_read = replay.recording.steps[index].is_read;
         let learnt = replay.file.step_mut(index);
         (learnt.name, learnt.lag) = (name, lag);
         learnt.tables = if is_read { tables } else { Vec::new() };
     }
-    assign_roles(replay, watched);
+    let evidence = assign_roles(replay, watched, &login_steps);
+    ownership::assign(replay, watched, evidence);
     assign_partners(replay, watched);
+    single_use::assign(replay, watched);
+    if replay.file.undo {
+        assign_readers(replay, watched);
+        quantities::assign(replay, watched).await?;
+    }
     leave_out(replay, watched, ledger);
     leave_out_unseen_writes(replay, &whole, ledger);
     Ok(summary(replay, watched))
 }
 
-fn choose_compared(replay: &mut Replay, watched: &WatchedReplay, keeps_ignored: bool) {
+fn choose_compared(replay: &mut Replay, watched: &WatchedReplay, login_steps: &BTreeSet<usize>, keeps_ignored: bool) {
     if !keeps_ignored {
         // For now, so that a login which is logged does not look like a sign-up.
         let named = replay.stores.tables().keys().filter(|table| is_named_like_bookkeeping(table));
@@ -61,7 +72,7 @@ fn choose_compared(replay: &mut Replay, watched: &WatchedReplay, keeps_ignored: 
     }
     let kind = |(index, step): (usize, &WatchedStep)| {
         let recorded = &replay.recording.steps[index];
-        if recorded.is_logout() || may_log_in(replay, step, index) {
+        if recorded.is_logout() || login_steps.contains(&index) || may_log_in(replay, step, index) {
             StepKind::Login
         } else if recorded.is_read {
             StepKind::Page
@@ -80,11 +91,13 @@ fn choose_compared(replay: &mut Replay, watched: &WatchedReplay, keeps_ignored: 
 }
 
 /// How long a trial must wait for the workers. One that polls may come later next time.
-fn lag(replay: &Replay, step: &WatchedStep) -> Duration {
+fn lag(replay: &Replay, watched: &WatchedReplay, index: usize) -> Duration {
+    let step = &watched.steps[index];
+    let is_idle = |name: &String| watched.idle.calls.iter().any(|call| call.name == *name);
     let [at_once, soon] = &step.early_changes;
     let [at_once, soon, last] = [at_once, soon, &step.activity.changes].map(|it| replay.row_reader().observation(it));
-    if soon != last {
-        replay.settle
+    if soon != last || !step.later_deliveries.iter().all(is_idle) {
+        watching::time_for_workers(replay, index)
     } else if at_once != soon {
         replay.settle * 3 / 10
     } else {
@@ -130,15 +143,15 @@ fn mismatch<'a>(replay: &'a Replay, watched: &'a [WatchedStep], index: usize) ->
     (has_own_sentence(recorded, live) && has_own_sentence(live, recorded)).then_some([recorded, live])
 }
 
-fn assign_roles(replay: &mut Replay, watched: &[WatchedStep]) {
+fn assign_roles(replay: &mut Replay, watched: &[WatchedStep], login_steps: &BTreeSet<usize>) -> UserEvidence {
     let recording = replay.recording.clone();
-    let mut logins = BTreeSet::new();
+    let mut evidence = UserEvidence::default();
     let mut logged_in = BTreeSet::new();
     for (index, (step, recorded)) in watched.iter().zip(&recording.steps).enumerate() {
         let renames = sign_up_fields(replay, step, index);
         let is_source = || replay.file.steps.values().any(|other| other.needs.contains(&index));
         let may_log_in = may_log_in(replay, step, index);
-        let is_login = may_log_in && (step.outcome.has_new_cookies || is_source());
+        let is_login = login_steps.contains(&index) || (may_log_in && (step.outcome.has_new_cookies || is_source()));
         let writes = if replay.file.undo {
             changes_compared_rows(replay, step) || (!recorded.is_read && writes_beside_rows(replay, step))
         } else {
@@ -157,18 +170,19 @@ fn assign_roles(replay: &mut Replay, watched: &[WatchedStep]) {
         replay.file.step_mut(index).renames = renames;
         // Who is logged in creates the account for somebody else.
         let is_own_sign_up = !replay.file.step(index).renames.is_empty() && !logged_in.contains(&recorded.user);
+        if !replay.file.step(index).renames.is_empty() && !is_own_sign_up {
+            evidence.invitations.insert(index);
+        }
         if (may_log_in || is_own_sign_up)
             && (step.outcome.has_new_cookies || step.outcome.response.redirect().is_some())
         {
-            logins.insert(index);
+            evidence.logins.insert(index);
             logged_in.insert(recorded.user);
         } else if recorded.is_logout() {
             logged_in.remove(&recorded.user);
         }
     }
-    for index in second_user::repeated_steps(&recording, &replay.file, &logins) {
-        replay.file.step_mut(index).is_repeated = true;
-    }
+    evidence
 }
 
 /// If a step creates an account, the fields that name it.
@@ -178,7 +192,8 @@ fn sign_up_fields(replay: &Replay, step: &WatchedStep, index: usize) -> Vec<Stri
         return Vec::new();
     }
     let mut fields = second_user::account_fields(recorded);
-    if replay.file.undo {
+    // A login service may keep its accounts where we see no rows.
+    if replay.file.undo && !step.activity.changes.is_empty() {
         let inserts =
             step.activity.changes.iter().filter(|it| it.before.is_none() && replay.row_reader().is_compared(it));
         let cells = Vec::from_iter(inserts.flat_map(|it| it.after.iter().flatten()).filter_map(|(_, it)| it.as_str()));
@@ -210,7 +225,36 @@ fn assign_partners(replay: &mut Replay, watched: &[WatchedStep]) {
     }
 }
 
-/// The writes that do not replay, and those to another service of the project.
+/// For each write, the nearest later pages that show its rows, and can be read before it.
+fn assign_readers(replay: &mut Replay, watched: &[WatchedStep]) {
+    const MAX_READERS: usize = 2;
+    const MAX_DISTANCE: usize = 30;
+    let steps = &replay.recording.clone().steps;
+    for index in Vec::from_iter(replay.file.writes().filter(|index| !steps[*index].is_read)) {
+        let tables = &replay.file.step(index).tables;
+        let changes = watched[index].activity.changes.iter().filter(|change| tables.contains(&change.table));
+        let values = Vec::from_iter(changes.flat_map(quantities::changed_cells).map(|(_, cell)| plain_text(cell)));
+        let shows_rows = |page: &usize| {
+            let shows_value = |value: &String| value.len() > 1 && watched[*page].outcome.response.text.contains(value);
+            // No call shows what is read from SQLite.
+            replay.file.step(*page).tables.iter().any(|table| tables.contains(table))
+                || (!replay.sqlite_nodes.is_empty() && values.iter().any(shows_value))
+        };
+        let works_before = |page: &usize| {
+            let learnt = replay.file.step(*page);
+            let is_present = steps[..=index].iter().any(|step| step.user == steps[*page].user);
+            let has_values = learnt.needs.iter().all(|source| *source < index);
+            let has_ids = watched[*page].outcome.sent.received_ids.iter().all(|(source, _)| *source < index);
+            replay.is_plain_read(*page) && learnt.role != StepRole::Write && is_present && has_values && has_ids
+        };
+        let mut seen = BTreeSet::new();
+        let pages = (index + 1..steps.len()).take(MAX_DISTANCE).filter(works_before).filter(shows_rows);
+        let readers = pages.filter(|page| seen.insert(endpoint_of(&steps[*page].name))).take(MAX_READERS).collect();
+        replay.file.step_mut(index).readers = readers;
+    }
+}
+
+/// The writes that do not replay, and those to a port that no service publishes.
 fn leave_out(replay: &Replay, watched: &[WatchedStep], ledger: &mut TestLedger) {
     let recording = &replay.recording;
     for (index, step) in recording.steps.iter().enumerate() {
@@ -221,10 +265,10 @@ fn leave_out(replay: &Replay, watched: &[WatchedStep], ledger: &mut TestLedger) 
             ledger.leave_out(&step.name, &format!("it does not replay; likely cause: {}", mismatch.cause(recording)));
         }
     }
-    let own_host = recording.steps[0].request.header("host").unwrap_or_default();
+    let own_host = recording.steps[0].host();
     for exchange in recording.foreign.iter().filter(|exchange| is_write_to_project(exchange, own_host)) {
         let name = format!("{} {} at another port", exchange.method, path_shape(&exchange.target));
-        let reason = "only the requests to one origin are replayed. Record through a proxy in front of both services";
+        let reason = "no service of the project publishes that port. Add the service, or record with `--record`";
         ledger.leave_out(&name, reason);
     }
 }
@@ -236,7 +280,9 @@ fn leave_out_unseen_writes(replay: &Replay, watched: &WatchedReplay, ledger: &mu
     let known = BTreeSet::from_iter(all_calls.map(|call| &call.from).chain(replay.stores.services()));
     let may_write = |call: &&CallRecord| {
         let is_write = call.protocol == CallProtocol::Turns || call.kind == CallKind::Write;
-        is_write && !known.contains(&call.to)
+        let is_unjournalled = replay.stores.skipped_tables().iter().any(|table| names_table(call, table));
+        let is_known = known.contains(&call.to) || replay.sqlite_nodes.contains(&call.to);
+        (is_write && !is_known) || (is_unjournalled && call.kind != CallKind::Read)
     };
     for (index, (step, recorded)) in watched.steps.iter().zip(&replay.recording.steps).enumerate() {
         if is_without_effect(replay, index)
@@ -256,20 +302,15 @@ fn leave_out_unseen_writes(replay: &Replay, watched: &WatchedReplay, ledger: &mu
 fn is_without_effect(replay: &Replay, index: usize) -> bool {
     let step = &replay.recording.steps[index];
     let looks_like_write = !step.is_read && step.response.status < 400;
-    looks_like_write && replay.file.step(index).role == StepRole::Setup && !step.has_password && !step.is_logout()
+    let learnt = replay.file.step(index);
+    let is_untested = learnt.role == StepRole::Setup && !learnt.is_single_use;
+    looks_like_write && is_untested && !step.has_password && !step.is_logout()
 }
 
-/// A host on the internet is somebody else's.
 fn is_write_to_project(exchange: &RecordedExchange, own_host: &str) -> bool {
-    let host_of = |origin: &str| url::Url::parse(origin).ok()?.host().map(|host| host.to_owned());
-    let is_local = match host_of(&exchange.origin) {
-        host if host == host_of(&format!("http://{own_host}")) => true,
-        Some(url::Host::Domain(name)) => name == "localhost" || name.ends_with(".localhost"),
-        Some(url::Host::Ipv4(address)) => address.is_loopback() || address.is_private(),
-        Some(url::Host::Ipv6(address)) => address.is_loopback(),
-        None => false,
-    };
-    is_local && exchange.status < 400 && !matches!(exchange.method.as_str(), "GET" | "HEAD" | "OPTIONS")
+    is_local(&exchange.origin, own_host)
+        && exchange.status < 400
+        && !matches!(exchange.method.as_str(), "GET" | "HEAD" | "OPTIONS")
 }
 
 fn explained_mismatch<'a>(replay: &'a Replay, watched: &'a [WatchedStep], index: usize) -> Option<ReplayMismatch<'a>> {
@@ -305,6 +346,8 @@ fn summary(replay: &Replay, watched: &[WatchedStep]) -> ReplaySummary {
         ignored: file.ignore.clone(),
         keys: file.keys.clone(),
         has_second_user: file.writes().any(|index| file.step(index).is_repeated),
+        unread_connections: recording.left_out.clone(),
+        secure_origins: recording.secure_origins.clone(),
         outside_hosts,
         foreign_origins: recording.foreign.iter().map(|exchange| exchange.origin.clone()).collect(),
     }

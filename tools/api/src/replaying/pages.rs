@@ -58,6 +58,10 @@ impl RecordedPages {
         RecordedPages { pages, later_logins: Vec::from_iter(later_logins) }
     }
 
+    pub fn only(page: StepId) -> RecordedPages {
+        RecordedPages { pages: vec![page], later_logins: Vec::new() }
+    }
+
     /// Call it once for each execution, before its pages are read.
     pub async fn log_in(&self, replay: &mut Replay) -> Sent<()> {
         for &login in &self.later_logins {
@@ -117,5 +121,7 @@ fn own_target(replay: &mut Replay, id: StepId, location: &str) -> Option<String>
     let base = url::Url::parse(&format!("http://{}{}", request.header("host")?, request.target)).ok()?;
     let mut url = base.join(location).ok()?;
     url.set_fragment(None);
-    (url.host() == base.host()).then(|| without_origin(url.as_str()).into())
+    let host = &url[url::Position::BeforeHost..url::Position::AfterPort];
+    let is_other_service = url.port() != base.port() && replay.recording.steps.iter().any(|step| step.host() == host);
+    (url.host() == base.host() && !is_other_service).then(|| without_origin(url.as_str()).into())
 }

@@ -7,23 +7,30 @@ use std::time::Duration;
 use base::Time;
 use stores::{KeyChange, Mark, RowChange, Stores};
 
+use super::lockstep::{self, SecondUser};
+use super::ownership::inserted_rows;
+use super::visits::{self, VisitLog};
 use crate::abort::Sent;
 use crate::channel::calls::ServiceCalls;
 use crate::channel::sandbox::Sandbox;
 use crate::channel::{OutgoingRequest, RequestChannel};
+use crate::file::limits::LimitingNumber;
 use crate::file::recording::{RecordingFile, StepId, StepRole};
 use crate::file::template::RequestTemplate;
 use crate::judging::answers::ApiResponse;
 use crate::judging::pages::has_same_outcome;
 use crate::judging::rows::RowReader;
-use crate::recording::browsers::{Browsers, LiveRequest};
-use crate::recording::second_user;
-use crate::recording::source::{RecordedStep, Recording};
+use crate::recording::browsers::{Browsers, LiveRequest, access_token};
+use crate::recording::polling::{self, AwaitedResponse};
+use crate::recording::second_user::token_source;
+use crate::recording::source::Recording;
 use crate::settings::ApiSettings;
-use crate::text;
 
 /// Of the user's pause before a step. Some forms refuse what comes too quickly.
 const MAX_PAUSE: Duration = Duration::from_secs(10);
+/// Between two polls. The pause doubles each time.
+const FIRST_POLL_PAUSE: Duration = Duration::from_millis(250);
+const MAX_POLL_PAUSE: Duration = Duration::from_secs(4);
 /// The trials take much virtual time, and access tokens often expire after five minutes.
 const MAX_TOKEN_AGE: Duration = Duration::from_secs(120);
 /// For a rate limit that does not say how long it lasts.
@@ -38,9 +45,21 @@ pub(crate) struct Replay {
     pub calls: ServiceCalls,
     pub channel: RequestChannel,
     pub settle: Duration,
+    /// By the indices of their steps.
+    pub awaited: BTreeMap<usize, AwaitedResponse>,
+    /// The nodes that have an SQLite database.
+    pub sqlite_nodes: Vec<String>,
+    /// How many keys without a time to live Redis had before the first step.
+    pub first_keys: usize,
+    /// If it had any, the state then. They may be only in its memory, which a new start loses.
+    with_first_keys: Option<Mark>,
     /// Whether rows were undone since the system has started.
     has_undone: bool,
     pub users: ReplayUsers,
+    /// A number that has another value in each replay from now on.
+    changed_number: Option<(LimitingNumber, i64)>,
+    /// Set while the writes of both users are noted.
+    pub(super) visits: Option<VisitLog>,
     /// The index of the next step; `None` if only a new start gives a known state.
     position: Option<usize>,
     start: Option<Mark>,
@@ -50,13 +69,11 @@ pub(crate) struct Replay {
 
 #[derive(Clone)]
 pub(crate) struct ReplayUsers {
-    first: Browsers,
+    pub(super) first: Browsers,
     /// Set while the second user repeats the steps.
-    second: Option<Browsers>,
-    /// When each step with a password was last sent.
+    pub(super) second: Option<SecondUser>,
+    /// When each step that hands out a token was last sent.
     logins: BTreeMap<StepId, Time>,
-    /// The writes that the second user was refused after the first had sent them.
-    refused_writes: Vec<usize>,
 }
 
 pub(crate) struct StepOutcome {
@@ -76,15 +93,24 @@ impl Replay {
         let sandbox = Sandbox::new(settings.hook.clone(), channel.clone());
         let services = sandbox.running_services().await?;
         let save_data = async { sandbox.save_data().await.map_err(|why| why.to_string()) };
-        let stores = Stores::open_with_copy(Box::new(sandbox.clone()), &services, save_data).await?;
+        let mut stores = Stores::open_with_copy(Box::new(sandbox.clone()), &services, save_data).await?;
         sandbox.start_first(stores.services().to_vec()).await?;
+        let first_keys = stores.count_lasting_keys().await?;
+        let with_files = services.into_iter().filter(|it| !it.database_files.is_empty()).map(|service| service.name);
+        let nodes = Vec::from_iter(base::NodeId::all(settings.nodes).map(|node| node.to_string()));
         let mut replay = Replay {
+            awaited: polling::awaited_responses(&recording),
+            sqlite_nodes: with_files.filter(|service| nodes.contains(service)).collect(),
+            first_keys,
+            with_first_keys: if first_keys > 0 { Some(stores.mark().await?) } else { None },
             users: ReplayUsers::new(Browsers::new(&recording), None),
             recording: Arc::new(recording),
             file,
             stores,
             sandbox,
             has_undone: false,
+            changed_number: None,
+            visits: None,
             position: Some(0),
             start: None,
             clock: None,
@@ -136,6 +162,17 @@ impl Replay {
         self.position = None;
     }
 
+    /// The next step that is wanted is reached from the first state.
+    pub fn go_back(&mut self) {
+        self.position = self.position.map(|_| usize::MAX);
+    }
+
+    /// From now on the number has this value, from the start or from the creation of its row.
+    pub fn change_number(&mut self, number: Option<(LimitingNumber, i64)>) {
+        self.changed_number = number;
+        self.go_back();
+    }
+
     pub fn row_reader(&self) -> RowReader<'_> {
         RowReader { tables: self.stores.tables(), ignore: &self.file.ignore, clock: self.clock }
     }
@@ -147,34 +184,53 @@ impl Replay {
             self.rewind(goal.is_second_user).await?;
         }
         while let Some(index) = self.position.filter(|position| *position < goal.index) {
-            // The second user may have taken what the first needs.
-            if !self.advance(index).await? && self.has_undone && !goal.is_second_user {
+            if !self.advance(index).await? && self.has_undone {
                 // The trials have used up something that no undo restores, such as a session in a file.
                 self.position = None;
-                self.rewind(false).await?;
+                self.rewind(goal.is_second_user).await?;
             }
         }
-        Ok(())
+        lockstep::catch_up(self).await
     }
 
-    async fn rewind(&mut self, has_second_user: bool) -> Sent<()> {
+    pub(super) async fn rewind(&mut self, has_second_user: bool) -> Sent<()> {
         match (self.position.take(), self.start.clone()) {
             (Some(0), _) => {}
             (Some(_), Some(start)) => self.undo(&start).await?,
             _ => self.start_anew().await?,
         }
-        let first = Browsers::new(&self.recording);
-        let mut second = first.clone();
-        for (value, sign_up) in second_user::renamed_values(&self.recording, &self.file) {
-            second.values.set_typed(&value, &text::renamed(&value), sign_up);
-        }
-        self.users = ReplayUsers::new(first, has_second_user.then_some(second));
+        let second = has_second_user.then(|| SecondUser::new(&self.recording, &self.file));
+        self.users = ReplayUsers::new(Browsers::new(&self.recording), second);
         self.position = Some(0);
-        Ok(())
+        match &self.changed_number {
+            Some((LimitingNumber { table, key, column, creator: None, .. }, value)) => {
+                Ok(self.stores.set_number(table, key, column, *value).await?)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The state before a step, if that creates the row of the changed number.
+    async fn mark_if_creating_number(&mut self, index: usize) -> Sent<Option<Mark>> {
+        let creator = self.changed_number.as_ref().and_then(|(number, _)| number.creator);
+        if creator.is_some_and(|[step, _]| step == index) { self.mark().await } else { Ok(None) }
+    }
+
+    async fn change_number_of_new_row(&mut self, since: &Mark) -> Sent<()> {
+        let Some((LimitingNumber { table, column, creator: Some([_, nth]), .. }, value)) = &self.changed_number else {
+            return Ok(());
+        };
+        let changes = self.stores.changes(since).await?;
+        let row = inserted_rows(&changes).filter(|(of_row, _)| *of_row == table).nth(*nth);
+        let key = self.row_reader().key_values(table, row.ok_or(format!("no row of `{table}` was created"))?.1);
+        Ok(self.stores.set_number(table, &key, column, *value).await?)
     }
 
     async fn start_anew(&mut self) -> Sent<()> {
         self.sandbox.start_anew().await?;
+        if let Some(mark) = &self.with_first_keys {
+            self.stores.restore_keys(mark).await?;
+        }
         if self.file.undo {
             self.stores = Stores::open(Box::new(self.sandbox.clone()), &self.sandbox.services().await?).await?;
         }
@@ -192,58 +248,38 @@ impl Replay {
             return Ok(true);
         }
         self.pause_before(index).await?;
-        let mut works = self.send(StepId::first(index)).await?.is_as_recorded || learnt.role != StepRole::Write;
+        let mark = lockstep::mark_if_creating(self, index).await?;
+        let before_number = self.mark_if_creating_number(index).await?;
+        let id = StepId::first(index);
+        let before_visit = visits::mark_if_noting(self, id).await?;
+        let mut works = self.send_in_order(id).await?.is_as_recorded || learnt.role != StepRole::Write;
         if !works {
             self.channel.sleep(self.settle).await?;
-            self.reload_pages(StepId::first(index)).await?;
-            works = self.send(StepId::first(index)).await?.is_as_recorded;
-        }
-        if learnt.is_repeated && self.users.second.is_some() {
-            self.repeat_as_second_user(index).await?;
+            self.reload_pages(id).await?;
+            works = self.send(id).await?.is_as_recorded;
         }
         self.channel.sleep(learnt.lag).await?;
+        visits::note(self, id, before_visit).await?;
+        if let Some(mark) = before_number {
+            self.change_number_of_new_row(&mark).await?;
+        }
+        lockstep::follow(self, index, mark).await?;
         Ok(works)
     }
 
+    /// A read has one only if it goes to another service, where a mail may have yet to arrive.
     pub async fn pause_before(&self, index: usize) -> Sent<()> {
-        let step = &self.recording.steps[index];
-        if step.is_read { Ok(()) } else { self.channel.sleep(step.pause.min(MAX_PAUSE)).await }
+        let steps = &self.recording.steps;
+        let stays_at_service = steps[index.saturating_sub(1)].host() == steps[index].host();
+        if steps[index].is_read && stays_at_service {
+            return Ok(());
+        }
+        self.channel.sleep(steps[index].pause.min(MAX_PAUSE)).await
     }
 
-    async fn repeat_as_second_user(&mut self, index: usize) -> Sent<()> {
-        let id = StepId::second(index);
-        if self.send(id).await?.is_as_recorded {
-            return Ok(());
-        }
-        if !self.recording.steps[index].has_password {
-            if self.file.step(index).role == StepRole::Write && !self.recording.steps[index].is_read {
-                self.users.refused_writes.push(index);
-            }
-            return Ok(());
-        }
-        // The form may have come while the browser belonged to another account.
-        self.reload_pages(id).await?;
-        if self.send(id).await?.is_as_recorded || self.file.step(index).renames.is_empty() {
-            return Ok(());
-        }
-        // An administrator creates the account.
-        let renamed = second_user::renamed_values(&self.recording, &self.file);
-        self.reload_pages(StepId::first(index)).await?;
-        let mut sent = self.fill(StepId::first(index));
-        sent.request = sent.request.with_values(&mut |_, it| renamed.contains_key(it).then(|| text::renamed(it)));
-        let response = self.exchange(&sent).await?;
-        if let Some(second) = &mut self.users.second {
-            second.learn(index, &self.recording.steps[index], &response);
-        }
-        Ok(())
-    }
-
-    /// Whether a step builds on a write that the second user was refused, as a cancellation does on the order of
-    /// the last item. If that write is refused even when the second user comes first, its own test is blocked.
+    /// Whether the second user lacks what a step needs, because the first has taken that.
     pub fn follows_refused_write(&self, index: usize) -> bool {
-        let step = self.file.step(index);
-        let shares_table = |other: usize| self.file.step(other).tables.iter().any(|it| step.tables.contains(it));
-        self.users.refused_writes.iter().any(|refused| step.needs.contains(refused) || shares_table(*refused))
+        self.users.second.as_ref().is_some_and(|second| second.follows_refused_write(self.file.step(index), &self.file))
     }
 
     /// Sends the reads that give a step its tokens again, and those right before it.
@@ -278,18 +314,42 @@ impl Replay {
 
     /// Logs in again if the token of a step is old.
     pub async fn renew_token(&mut self, id: StepId) -> Sent<()> {
-        if let Some(login) = self.old_login(id) {
+        // A refresh needs a new token of its own.
+        let logins = Vec::from_iter(std::iter::successors(self.old_login(id), |login| self.login_of(*login)));
+        for login in logins.into_iter().rev() {
             self.send_once(login).await?;
         }
         Ok(())
     }
 
     pub fn old_login(&self, id: StepId) -> Option<StepId> {
-        self.file.step(id.index).needs.iter().map(|&index| StepId { index, ..id }).find(|login| {
-            let is_old = self.users.logins.get(login).is_some_and(|at| *at + MAX_TOKEN_AGE < self.channel.now());
-            let is_for_token = !self.recording.steps[login.index].response.json.is_null();
-            is_old && is_for_token && self.file.step(login.index).role == StepRole::Setup
-        })
+        let is_old =
+            |login: &StepId| self.users.logins.get(login).is_some_and(|at| *at + MAX_TOKEN_AGE < self.channel.now());
+        self.login_of(id).filter(is_old)
+    }
+
+    /// The login or the refresh whose token a step sends, if that can be sent again.
+    fn login_of(&self, id: StepId) -> Option<StepId> {
+        let index = token_source(&self.recording.steps, id.index, &self.file.step(id.index).needs)?;
+        let is_for_token = !self.recording.steps[index].response.json.is_null();
+        (is_for_token && self.file.step(index).role == StepRole::Setup).then_some(StepId { index, ..id })
+    }
+
+    /// Sends a step in its recorded place. If the client has waited for its response, so do we.
+    pub async fn send_in_order(&mut self, id: StepId) -> Sent<StepOutcome> {
+        let start = self.channel.now();
+        let mut pause = FIRST_POLL_PAUSE;
+        loop {
+            let outcome = self.send(id).await?;
+            let Some(awaited) = self.awaited.get(&id.index) else { return Ok(outcome) };
+            let timeout = self.settle + awaited.job.map_or(Duration::ZERO, |job| job.took * 2);
+            let is_over = self.channel.now() >= start + timeout || awaited.is_met_by(&outcome.response);
+            if is_over || !self.file.step(id.index).is_awaited {
+                return Ok(outcome);
+            }
+            self.channel.sleep(pause).await?;
+            pause = MAX_POLL_PAUSE.min(pause * 2);
+        }
     }
 
     /// Sends a step, and keeps what its response hands out.
@@ -316,10 +376,15 @@ impl Replay {
         let has_new_cookies = self.store_cookies(id, &response);
         self.learn(id, &response);
         let step = &self.recording.steps[id.index];
-        if step.has_password {
+        let is_as_recorded = has_same_outcome(&response, &step.response);
+        // Further tries have other values, so the first refusal says most.
+        if let Some(log) = self.visits.as_mut().filter(|log| is_as_recorded || !log.responses.contains_key(&id)) {
+            log.responses.insert(id, response.clone());
+        }
+        if step.has_password || access_token(&step.response).is_some() {
             self.users.logins.insert(id, self.channel.now());
         }
-        Ok(StepOutcome { sent, is_as_recorded: has_same_outcome(&response, &step.response), response, has_new_cookies })
+        Ok(StepOutcome { sent, is_as_recorded, response, has_new_cookies })
     }
 
     /// Takes the tokens and ids from the response to a step.
@@ -332,11 +397,23 @@ impl Replay {
 
     pub fn store_cookies(&mut self, id: StepId, response: &ApiResponse) -> bool {
         let step = &self.recording.steps[id.index];
-        self.users.of(id).store_cookies(step.user, &step.request.target, response, self.channel.now())
+        self.users.of(id).store_cookies(step, response, self.channel.now())
     }
 
+    /// Every request of a step is made here: in a replay, in a trial, and when a page is read.
     pub fn fill(&mut self, id: StepId) -> LiveRequest {
-        self.users.fill(id, &self.recording.steps[id.index], self.channel.now())
+        let step = &self.recording.steps[id.index];
+        let learnt = self.file.step(id.index);
+        if learnt.needs_authorization {
+            self.users.of(id).begin_authorization(step);
+        }
+        match &mut self.users.second {
+            Some(second) if id.is_second_user => {
+                let sent = second.browsers.fill(step, Some(&self.users.first.values), self.channel.now());
+                LiveRequest { request: second.with_own_rows(sent.request, learnt), ..sent }
+            }
+            _ => self.users.first.fill(step, None, self.channel.now()),
+        }
     }
 
     /// A `GET` of any page by the user of a step.
@@ -363,21 +440,14 @@ impl Replay {
 }
 
 impl ReplayUsers {
-    fn new(first: Browsers, second: Option<Browsers>) -> ReplayUsers {
-        ReplayUsers { first, second, logins: BTreeMap::new(), refused_writes: Vec::new() }
+    fn new(first: Browsers, second: Option<SecondUser>) -> ReplayUsers {
+        ReplayUsers { first, second, logins: BTreeMap::new() }
     }
 
     fn of(&mut self, id: StepId) -> &mut Browsers {
         match &mut self.second {
-            Some(second) if id.is_second_user => second,
+            Some(second) if id.is_second_user => &mut second.browsers,
             _ => &mut self.first,
-        }
-    }
-
-    fn fill(&mut self, id: StepId, step: &RecordedStep, now: Time) -> LiveRequest {
-        match &mut self.second {
-            Some(second) if id.is_second_user => second.fill(step, Some(&self.first.values), now),
-            _ => self.first.fill(step, None, now),
         }
     }
 }

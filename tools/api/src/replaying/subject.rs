@@ -9,9 +9,11 @@ use stores::{Mark, RowChange};
 
 use super::pages::{self, RecordedPages};
 use super::replay::{Replay, ReplayUsers, rate_limit};
+use super::visits;
 use crate::abort::{Abort, Sent};
 use crate::engine::schedule::Schedule;
 use crate::engine::{LINGER, Reset, Subject};
+use crate::file::limits::Repeats;
 use crate::file::recording::{StepId, StepRole};
 use crate::judging::answers::ApiResponse;
 use crate::judging::keys;
@@ -30,6 +32,9 @@ pub(crate) struct RecordedSteps<'a> {
     /// Whether each execution loads its pages anew, for a token that works only once or for a version.
     pub reloads_pages: bool,
     steps: Vec<StepId>,
+    repeats: Repeats,
+    /// Whether each execution sends the earlier steps again, because no undo brings its token back.
+    needs_new_token: bool,
     pages: RecordedPages,
     /// The state to leave behind, and that in which each execution begins.
     before: Checkpoint,
@@ -106,12 +111,22 @@ pub(crate) fn state_before(steps: &[StepId]) -> StepId {
     StepId { index: steps[0].index, is_second_user: steps.iter().any(|step| step.is_second_user) }
 }
 
+/// Whether the second of two steps is a page that is read beside the first. That page is then the state.
+pub(crate) fn is_beside_read(replay: &Replay, steps: &[StepId]) -> bool {
+    matches!(steps, [write, page] if replay.file.step(write.index).readers.contains(&page.index))
+}
+
 impl<'a> RecordedSteps<'a> {
-    pub async fn begin(replay: &'a mut Replay, steps: &[StepId]) -> Sent<Self> {
+    pub async fn begin(replay: &'a mut Replay, steps: &[StepId], repeats: Repeats) -> Sent<Self> {
         replay.go_to(state_before(steps)).await?;
         let before = Checkpoint::take(replay).await?;
         let mut subject = RecordedSteps {
-            pages: RecordedPages::choose(replay, steps),
+            pages: match is_beside_read(replay, steps) {
+                true => RecordedPages::only(steps[1]),
+                false => RecordedPages::choose(replay, steps),
+            },
+            repeats,
+            needs_new_token: false,
             replay,
             trial_requests: Vec::new(),
             partner: PartnerState::Untried,
@@ -125,6 +140,7 @@ impl<'a> RecordedSteps<'a> {
             current: CurrentExecution::default(),
             last_trial: LastTrial::default(),
         };
+        subject.send_repeats().await?;
         subject.get_tokens().await?;
         Ok(subject)
     }
@@ -154,6 +170,17 @@ impl<'a> RecordedSteps<'a> {
 
     pub fn reset(&self) -> Reset {
         if self.replay.file.undo && self.new_starts.is_none() { Reset::Undo } else { Reset::NewStart }
+    }
+
+    pub fn has_pages_as_state(&self) -> bool {
+        !self.replay.file.undo || is_beside_read(self.replay, &self.steps)
+    }
+
+    async fn send_repeats(&mut self) -> Sent<()> {
+        for number in 0..self.repeats.count {
+            visits::repeat(self.replay, self.steps[0].index, self.repeats.are_varied.then_some(number)).await?;
+        }
+        Ok(())
     }
 
     fn shares_start(&self) -> bool {
@@ -197,10 +224,16 @@ impl<'a> RecordedSteps<'a> {
         all
     }
 
-    async fn start_anew(&mut self) -> Sent<()> {
-        self.replay.forget_position();
+    /// Sends the earlier steps again, after an undo or a new start.
+    async fn replay_again(&mut self) -> Sent<()> {
+        if self.reset() == Reset::Undo || self.shares_start() {
+            self.replay.go_back();
+        } else {
+            self.replay.forget_position();
+        }
         self.replay.go_to(state_before(&self.steps)).await?;
         self.before = Checkpoint::take(self.replay).await?;
+        self.send_repeats().await?;
         self.get_tokens().await?;
         if let Some(starts) = &mut self.new_starts {
             let rows = self.replay.changes_since_start().await;
@@ -235,7 +268,7 @@ impl<'a> RecordedSteps<'a> {
     /// Only a partner's first try is in doubt.
     async fn has_written(&mut self, index: usize) -> Sent<bool> {
         let learnt = self.replay.file.step(self.steps[index].index);
-        let is_visible = self.replay.file.undo && learnt.lag.is_zero() && !learnt.tables.is_empty();
+        let is_visible = !self.has_pages_as_state() && learnt.lag.is_zero() && !learnt.tables.is_empty();
         if !is_visible || !self.is_untried_partner(index) {
             return Ok(true);
         }
@@ -251,8 +284,10 @@ impl<'a> RecordedSteps<'a> {
     async fn send_trial(&mut self, trial: &mut Execution, schedule: &Schedule) -> Sent<()> {
         let requests = Vec::from_iter(self.current.requests.iter().zip(schedule.starts()));
         let exchange = self.replay.exchange_at_once(&requests);
+        let linger =
+            if schedule.fault().is_some_and(|(_, fault)| fault.call.is_of_worker) { self.lag() } else { LINGER };
         let (responses, has_hit) = match schedule.fault() {
-            Some((_, fault)) => self.replay.calls.with_fault(fault.settings(TAG), LINGER, exchange).await?,
+            Some((_, fault)) => self.replay.calls.with_fault(fault.settings(TAG), linger, exchange).await?,
             None => (exchange.await?, false),
         };
         trial.fault = if has_hit { schedule.describe_fault() } else { None };
@@ -291,6 +326,10 @@ impl<'a> RecordedSteps<'a> {
             let follows_page = self.replay.follows_page(self.steps[first].index);
             self.reloads_pages = follows_page && (is_cheap || matches!(response.status, 409 | 412));
             return self.reloads_pages.then_some(Duration::ZERO);
+        }
+        if self.replay.file.step(self.steps[first].index).is_single_use {
+            self.needs_new_token = true;
+            return Some(Duration::ZERO);
         }
         // A pool may have a broken connection, or a form a token for one use.
         self.reloads_pages = true;
@@ -380,10 +419,11 @@ impl Subject for RecordedSteps<'_> {
         if std::mem::replace(&mut self.is_used, true) {
             self.replay.users = self.prepared.users.clone();
             match &self.prepared.mark {
+                _ if self.needs_new_token => self.replay_again().await?,
                 Some(mark) if self.reset() == Reset::Undo => self.replay.undo_rows(mark).await?,
                 // As after a start, the pages show the same ids each time.
                 Some(mark) if self.shares_start() => self.replay.undo(mark).await?,
-                _ => self.start_anew().await?,
+                _ => self.replay_again().await?,
             }
         }
         if self.steps.iter().any(|id| self.replay.old_login(*id).is_some()) {
@@ -394,7 +434,9 @@ impl Subject for RecordedSteps<'_> {
                 self.replay.reload_pages(*id).await?;
             }
         }
-        let requests = self.steps.iter().map(|id| self.replay.fill(*id)).collect();
+        let Repeats { count, are_varied } = self.repeats;
+        let fill = |(id, number)| visits::fill_varied(self.replay, id, are_varied.then_some(number));
+        let requests = self.steps.iter().copied().zip(count..).map(fill).collect();
         self.current = CurrentExecution { requests, ..CurrentExecution::default() };
         Ok(Execution::new(SetId::default(), self.steps.len()))
     }
@@ -433,14 +475,16 @@ impl Subject for RecordedSteps<'_> {
 
     async fn observe(&mut self, execution: &mut Execution) -> Sent<()> {
         if let Some(start) = self.current.lacks_calls_since.take() {
+            // A worker may deliver its message again much later.
+            self.current.lacks_calls_since = execution.has_worker_fault.then(|| self.replay.channel.now());
             execution.add_calls(self.replay.calls.since(start).await?);
         }
-        if self.replay.file.undo {
+        if !self.has_pages_as_state() {
             execution.state = self.read_rows().await?;
             return Ok(());
         }
         // Reading the pages takes the messages away.
-        if execution.messages.is_none() {
+        if execution.messages.is_none() && !self.replay.file.undo {
             self.read_messages(execution).await?;
             self.pages.log_in(self.replay).await?;
         }
@@ -450,6 +494,14 @@ impl Subject for RecordedSteps<'_> {
 
     async fn wait(&mut self, span: Duration) -> Sent<()> {
         self.replay.channel.sleep(span).await
+    }
+
+    fn sqlite_nodes(&self) -> Vec<String> {
+        self.replay.sqlite_nodes.clone()
+    }
+
+    fn has_workers(&self) -> bool {
+        self.lag() > LINGER
     }
 
     fn begin_shared_start(&mut self) -> bool {
@@ -472,7 +524,7 @@ impl Subject for RecordedSteps<'_> {
     }
 
     async fn read_pages(&mut self, execution: &mut Execution) -> Sent<()> {
-        if !self.replay.file.undo {
+        if self.has_pages_as_state() {
             return Ok(());
         }
         self.read_messages(execution).await?;

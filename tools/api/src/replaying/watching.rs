@@ -1,5 +1,7 @@
 //! The first replay of a recording. It undoes nothing, and watches what each step does.
 
+use std::time::Duration;
+
 use runner::calls::CallRecord;
 use stores::{KeyChange, Mark, RowChange};
 
@@ -8,6 +10,7 @@ use crate::abort::Sent;
 use crate::engine::LINGER;
 use crate::file::recording::{StepId, StepRole};
 use crate::judging::bookkeeping::is_named_like_bookkeeping;
+use crate::judging::outgoing::OutgoingCall;
 
 pub(super) struct WatchedReplay {
     /// What the system does without any request.
@@ -30,6 +33,8 @@ pub(super) struct WatchedStep {
     pub activity: Activity,
     /// The changed rows right after the response, and a tenth of `api.settle` later.
     pub early_changes: [Vec<RowChange>; 2],
+    /// The names of the HTTP writes between the services after its response.
+    pub later_deliveries: Vec<String>,
 }
 
 impl WatchedReplay {
@@ -61,26 +66,43 @@ async fn watch_step(replay: &mut Replay, index: usize) -> Sent<WatchedStep> {
     replay.pause_before(index).await?;
     // An old token is renewed only if its login is known.
     replay.file.step_mut(index).needs = Vec::from_iter(replay.fill(StepId::first(index)).sources);
-    let outcome = replay.send(StepId::first(index)).await?;
+    replay.file.step_mut(index).is_awaited = true;
+    let outcome = replay.send_in_order(StepId::first(index)).await?;
+    let awaited = replay.awaited.get(&index).filter(|awaited| awaited.is_met_by(&outcome.response));
+    let is_last_poll = awaited.is_some_and(|awaited| awaited.job.is_some());
+    replay.file.step_mut(index).is_awaited = awaited.is_some();
+    let has_token =
+        [&replay.recording.steps[index].request, &outcome.sent.request].map(|it| it.header("authorization").is_some());
+    replay.file.step_mut(index).needs_authorization = has_token == [false, true];
     let calls = replay.calls.since(outcome.response.sent).await?.unwrap_or_default();
     replay.channel.sleep(LINGER).await?;
     let at_once = replay.changes(mark.as_ref()).await?;
     let is_read = replay.recording.steps[index].is_read;
     let mut soon = at_once.clone();
     let mut known_changes = Some(at_once.clone());
+    let mut later_calls = Vec::new();
     if !is_read || at_once.iter().any(|change| !is_named_like_bookkeeping(&change.table)) {
+        let start = replay.channel.now();
         replay.channel.sleep(replay.settle / 10).await?;
         soon = replay.changes(mark.as_ref()).await?;
-        replay.channel.sleep(replay.settle * 9 / 10).await?;
+        replay.channel.sleep(time_for_workers(replay, index) - replay.settle / 10).await?;
         known_changes = None;
+        later_calls = replay.calls.since(start).await?.unwrap_or_default();
     }
     let activity = activity(replay, mark.as_ref(), calls, known_changes).await?;
-    if !is_read || !activity.changes.is_empty() || outcome.has_new_cookies {
+    if !is_read || !activity.changes.is_empty() || outcome.has_new_cookies || is_last_poll {
         replay.file.step_mut(index).role = StepRole::Setup;
     }
     replay.file.step_mut(index).needs = Vec::from_iter(outcome.sent.sources.iter().copied());
     outcome.sent.sources.iter().for_each(|source| replay.file.step_mut(*source).role = StepRole::Setup);
-    Ok(WatchedStep { outcome, activity, early_changes: [at_once, soon] })
+    let later_deliveries = later_calls.iter().filter_map(OutgoingCall::from_record).map(|call| call.name).collect();
+    Ok(WatchedStep { outcome, activity, early_changes: [at_once, soon], later_deliveries })
+}
+
+/// How long the rows are watched after a write. A job that the client has polled gets all its time.
+pub(super) fn time_for_workers(replay: &Replay, index: usize) -> Duration {
+    let jobs = replay.awaited.range(index..).filter_map(|(_, awaited)| awaited.job).filter(|job| job.write == index);
+    jobs.map(|job| job.took + replay.settle / 2).fold(replay.settle, Duration::max)
 }
 
 async fn activity(

@@ -16,7 +16,7 @@ use crate::judging::observation::Observation;
 use crate::judging::view::{View, ViewKind};
 use crate::judging::{keys, own_rows};
 
-const NO_ROWS: &str = "its effect shows only in rows, which are seen in virtual time, in PostgreSQL or MariaDB";
+const NO_ROWS: &str = "its effect shows only in rows, which are seen in virtual time, in an SQL database";
 
 #[derive(Default)]
 pub(crate) enum RowJournal {

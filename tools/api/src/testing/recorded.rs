@@ -1,12 +1,14 @@
 //! What a run with a recording does in each of its stages.
 
+mod limits;
 mod steps;
 
 use runner::{ScriptOutcome, ScriptStage};
 
+use self::steps::PlannedTest;
 use crate::abort::{Abort, Sent};
 use crate::file::LEARNT_FILE;
-use crate::file::recording::{RecordingFile, StepId};
+use crate::file::recording::{RecordingFile, StepId, limit_in};
 use crate::file::template::RequestTemplate;
 use crate::record::ApiRecord;
 use crate::record::restart::RestartOutcome;
@@ -52,15 +54,14 @@ async fn flush_results(session: &mut ApiSession) {
     }
 }
 
-/// Returns the replay, and the steps of each test.
-async fn prepare(session: &mut ApiSession) -> Sent<(Replay, Vec<Vec<StepId>>)> {
+async fn prepare(session: &mut ApiSession) -> Sent<(Replay, Vec<PlannedTest>)> {
     let given = match &session.settings.source {
         ApiSource::Unusable(why) => return Err(why.as_str().into()),
         ApiSource::File { name, text } => Some(RecordingFile::parse(name, text).map_err(String::from)?),
         _ => None,
     };
-    let recording = Recording::read(&session.settings.recordings)?;
-    let host = recording.steps[0].request.header("host").unwrap_or_default();
+    let recording = Recording::read(&session.settings.recordings, &session.settings.routed_hosts)?;
+    let host = recording.steps[0].host();
     session.app.client.settings.headers.push(format!("Host: {host}"));
     let keeps_ignored = given.as_ref().is_some_and(RecordingFile::has_ignore_list);
     let file = given.unwrap_or(RecordingFile { undo: true, ..RecordingFile::default() });
@@ -74,6 +75,10 @@ async fn prepare(session: &mut ApiSession) -> Sent<(Replay, Vec<Vec<StepId>>)> {
         return Err(format!("this plan was made with another recording: `api.har` has no step {}", step.name).into());
     }
     let tests = named_tests(&session.settings, &replay.file)?;
+    // The first run of a search then goes without the saved start, and so do all others.
+    if tests.is_empty() && session.settings.has_saved_start && replay.first_keys < replay.file.first_keys {
+        return Err("Redis lacks keys that the first start has put into its memory".into());
+    }
     Ok((replay, tests))
 }
 
@@ -103,9 +108,11 @@ async fn look_for_early_suspect(session: &mut ApiSession, replay: &mut Replay) {
     const MAX_TESTS: usize = 5;
     session.save_record();
     let writes = replay.file.writes().filter(|index| !replay.recording.steps[*index].is_read);
+    let writes = writes.filter(|index| !replay.file.step(*index).is_edit);
     for index in Vec::from_iter(writes.take(MAX_TESTS)) {
         let record = session.record.clone();
-        steps::test(session, replay, &[StepId::first(index); 2], false).await;
+        let test = PlannedTest { steps: vec![StepId::first(index); 2], limit: None };
+        steps::test(session, replay, &test, false).await;
         if !session.record.suspects.is_empty() {
             return session.save_record();
         }
@@ -113,8 +120,8 @@ async fn look_for_early_suspect(session: &mut ApiSession, replay: &mut Replay) {
     }
 }
 
-/// In the order of the recording, so that one replay serves all.
-fn named_tests(settings: &ApiSettings, file: &RecordingFile) -> Result<Vec<Vec<StepId>>, String> {
+/// In the order of the recording, so that one replay serves all. Those at a limit need replays of their own.
+fn named_tests(settings: &ApiSettings, file: &RecordingFile) -> Result<Vec<PlannedTest>, String> {
     let find = |name: &String| {
         let id = StepId::from_name(name).filter(|id| file.steps.contains_key(&id.index));
         id.ok_or(format!("the recording has no step `{name}`"))
@@ -123,12 +130,19 @@ fn named_tests(settings: &ApiSettings, file: &RecordingFile) -> Result<Vec<Vec<S
         return Err("with a recording, each of `api.pairs` has two names".into());
     }
     let names = settings.pairs.iter().map(Vec::as_slice).chain(settings.calls.operations.chunks(1));
-    let mut tests: Vec<Vec<StepId>> = names.map(|names| names.iter().map(find).collect()).collect::<Result<_, _>>()?;
-    tests.sort_by_key(|steps| (state_before(steps).is_second_user, steps[0].index));
+    let plan = |names: &[String]| -> Result<PlannedTest, String> {
+        let steps = names.iter().map(find).collect::<Result<_, _>>()?;
+        Ok(PlannedTest { steps, limit: names.get(1).and_then(|name| limit_in(name)).map(String::from) })
+    };
+    let mut tests: Vec<PlannedTest> = names.map(plan).collect::<Result<_, _>>()?;
+    tests.sort_by_key(|PlannedTest { steps, limit }| {
+        let has_number = limit.as_ref().is_some_and(|name| !name.is_empty());
+        (has_number, state_before(steps).is_second_user, steps[0].index)
+    });
     if settings
         .trial
         .as_ref()
-        .is_some_and(|trial| tests.len() != 1 || trial.schedule.is_race() != (tests[0].len() == 2))
+        .is_some_and(|trial| tests.len() != 1 || trial.schedule.is_race() != (tests[0].steps.len() == 2))
     {
         return Err("`api.trial` needs its one entry in `api.pairs` or `api.calls.operations`".into());
     }

@@ -25,6 +25,9 @@ pub(crate) struct RecordingSummary {
     cleared_suspects: BTreeSet<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     untested_writes: Vec<UntestedWrite>,
+    /// Those that were found, each with how it was reached.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    limits: Vec<String>,
     /// Each planned test that has had a turn.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     test_ends: BTreeMap<String, TestEnd>,
@@ -51,6 +54,7 @@ impl RecordingSummary {
         let mut count_lines = vec![count_line(&ledger, &races, "pairs")];
         count_lines.extend((!plan.kinds.is_empty()).then(|| count_line(&ledger, &faults, "writes with faults")));
         RecordingSummary {
+            limits: ledger.limits().map(String::from).collect(),
             open_suspects: coverage.suspects.undecided(),
             open_descriptions: coverage.suspects.undecided_descriptions(),
             cleared_suspects,
@@ -84,6 +88,7 @@ impl RecordingSummary {
 
     pub(crate) fn lines(&self) -> Vec<String> {
         let mut lines = self.count_lines.clone();
+        lines.extend(self.limits.iter().take(MAX_LISTED).map(|limit| format!("limit: {limit}")));
         lines.extend(self.cleared_suspects.iter().map(|it| format!("did not come again in a fresh run: {it}")));
         lines.extend(self.open_descriptions.iter().map(|it| format!("suspect, which `--resume` tries first: {it}")));
         let blocked = self.unaccepted().filter_map(|write| Some((&write.name, write.reason.as_ref()?)));
@@ -109,8 +114,7 @@ impl RecordingSummary {
 /// A test whose run has broken off has had its turn, and may itself have broken the system.
 fn block_unfinished_tests(trial: &Trial, ledger: &mut TestLedger) {
     let Some(why) = trial.undecided_reason() else { return };
-    let with_faults = trial.case.broken_operations().into_iter().map(|name| vec![name]);
-    for steps in trial.case.pairs().into_iter().chain(with_faults) {
+    for steps in trial.case.tests() {
         let test = TestName::from_steps(&steps);
         if ledger.end_of(&test).is_none() {
             let reason = format!("its run has had no verdict: {why}");

@@ -106,7 +106,8 @@ fn learning_case(plan: &BasePlan, seed: u64) -> Case {
         case.settings.extend(plan.is_traced.then(|| ("virtual.threads".into(), "drawn".into())));
     }
     // The first start of an application may run all its migrations.
-    case.uses_saved_start = plan.has_recording && plan.has_containers && plan.saved_start_obstacle.is_none();
+    case.uses_saved_start =
+        plan.has_recording && plan.has_containers && plan.saved_start_obstacle.is_none() && !plan.may_fill_redis;
     if plan.tries_restart() {
         case.set_load_ms(MAX_LOAD_MS);
         case.settings.insert("api.restarts".into(), plan::toml_text::list(plan.nodes_to_restart()));

@@ -1,6 +1,6 @@
 //! Reads what a run has shown from its folder.
 
-use api_workload::ApiRecord;
+use api_workload::{ApiRecord, TestEnd, TestName};
 use base::Time;
 use history::History;
 use report::{RunResults, Verdict};
@@ -76,6 +76,9 @@ pub(super) fn read_run(trial: &mut Trial, plan: &BasePlan, folder: &Folder) {
         1 => Outcome::Failed(symptoms::texts(&trial.signatures)),
         // The search decides on those itself.
         _ if has_only_open_tests(&results) => Outcome::Passed,
+        _ if plan.has_recording && results.reasons.len() == 1 && has_only_impossible_tests(&trial.case, folder) => {
+            Outcome::Passed
+        }
         _ => Outcome::Undecided(results.reasons.first().cloned().unwrap_or_default()),
     };
     let end = folder.read_json("end.json").unwrap_or_default();
@@ -87,6 +90,14 @@ fn has_only_open_tests(results: &RunResults) -> bool {
     let is_for_search = |model: &str| [ApiRecord::SUSPECTS_CHECK, ApiRecord::BLOCKED_CHECK].contains(&model);
     let count = results.checks.iter().filter(|check| is_for_search(&check.model)).count();
     count > 0 && results.reasons.len() == count
+}
+
+/// Then it has had nothing to compare, and each of its tests has its end all the same.
+fn has_only_impossible_tests(case: &Case, folder: &Folder) -> bool {
+    let record: ApiRecord = folder.read_json(ApiRecord::FILE).unwrap_or_default();
+    let tests = case.tests();
+    !tests.is_empty()
+        && tests.iter().all(|it| record.ledger.end_of(&TestName::from_steps(it)) == Some(&TestEnd::Impossible))
 }
 
 fn read_failures(trial: &mut Trial, results: &RunResults, load_start_ns: u64) {

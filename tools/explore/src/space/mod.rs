@@ -144,6 +144,8 @@ pub(crate) struct BasePlan {
     pub may_take_shortcuts: bool,
     /// Why the search cannot choose `virtual.saved_start`, if it cannot.
     pub saved_start_obstacle: Option<&'static str>,
+    /// Whether its first start may leave keys that are only in the memory of a Redis.
+    pub may_fill_redis: bool,
     /// Whether the load is the same all the time, so that a run may have more of it, or less.
     pub has_steady_load: bool,
     /// False if it has only tests.

@@ -148,6 +148,7 @@ impl BasePlan {
         self.may_share_data = root.section("system").get::<String>("start").is_some_and(|it| !it.contains("{dir}"));
         self.is_for_command = self.is_traced && root.section("virtual").get("tests_inherit") == Some(true);
         self.saved_start_obstacle = saved_start_obstacle(plan);
+        self.may_fill_redis = virtual_backend::saved_start::may_fill_redis(plan);
         self.may_take_shortcuts = self.is_traced && root.section("virtual").get("shortcuts") != Some(false);
         self.has_posix_disk = root.section("virtual").get::<String>("disk").is_some_and(|disk| disk == "posix");
     }

@@ -25,6 +25,8 @@ pub(super) const PAIRS: StrategyKind = StrategyKind {
 const PAIRS_PER_BOOT: usize = 10;
 /// A run must also replay the recording up to its pairs.
 const PAIRS_PER_REPLAY: usize = 30;
+/// A long recording gets a pair for so many of its writes, so that its replays stay a small share of the work.
+const WRITES_PER_PAIR: usize = 8;
 /// Without a boot to pay for, short runs show their findings sooner.
 const PAIRS_WITHOUT_BOOT: usize = 4;
 /// The pair at index i is tried again when the search reaches index (i + OFFSET) * FACTOR - OFFSET.
@@ -92,6 +94,9 @@ impl Pairs {
         let round_of = |pair: &RequestPair| (self.is_due(pair, context), self.tries_of(pair, context) == 0);
         let first_round = open.first().map(|(_, pair)| round_of(pair));
         open.retain(|(_, pair)| Some(round_of(pair)) == first_round);
+        if open.len() > PAIRS_PER_BOOT {
+            end_before_repeats(&mut open, plan);
+        }
         // A pair that is named twice gets further timings.
         let named = |pair: &RequestPair| vec![pair.operations.clone(); 1 + self.tries_of(pair, context).min(1)];
         open.into_iter().flat_map(|(_, pair)| named(pair)).collect()
@@ -106,6 +111,15 @@ impl Pairs {
         // The run that has ended its test may have been interrupted later.
         let has_end = plan.has_recording && coverage.api_ledger.end_of(&pair.test()).is_some();
         while_learning + self.tries.get(&pair.operations).copied().unwrap_or(0).max(has_end.into())
+    }
+}
+
+/// Each operation of a suite gets its urgent pairs before any gets them again for another test.
+fn end_before_repeats(chosen: &mut Vec<(usize, &RequestPair)>, plan: &BasePlan) {
+    let mut groups = BTreeSet::new();
+    let first_ones = plan.api_pairs.iter().take_while(|pair| pair.is_urgent && groups.insert(&pair.group)).count();
+    if chosen.iter().all(|(_, pair)| pair.is_urgent) && chosen[0].0 < first_ones {
+        chosen.retain(|(index, _)| *index < first_ones);
     }
 }
 
@@ -131,7 +145,7 @@ fn pairs_per_run(plan: &BasePlan) -> usize {
     if plan.starts_anew {
         1
     } else if plan.has_recording {
-        PAIRS_PER_REPLAY
+        PAIRS_PER_REPLAY.max(plan.api_writes.len() / WRITES_PER_PAIR)
     } else if plan.is_attached {
         PAIRS_WITHOUT_BOOT
     } else {

@@ -123,6 +123,8 @@ impl RecorderPorts {
     /// and lead to the recorder afterwards. Call it in the clients' network namespace.
     pub fn open(&self, command: &mut Command, recording: &Recording) -> io::Result<()> {
         self.conflicts.iter().for_each(|conflict| eprintln!("warning: {conflict}"));
+        // A value of the user's would lead past the recorder, perhaps to a server that others use.
+        command.env("BASE_URL", self.main_url());
         let upstreams = Vec::from_iter(self.routes.iter().map(|route| route.upstream(command)));
         for (index, (route, upstream)) in self.routes.iter().zip(upstreams).enumerate() {
             let Some(upstream) = upstream else {

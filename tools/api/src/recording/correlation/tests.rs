@@ -19,9 +19,12 @@ fn check(responses: &[[&str; 3]], request: &str, expected: &str) {
         false => ApiResponse::from_parts(200, String::new(), text.into()),
     };
     for [path, recorded, live] in responses {
-        values.learn(0, path, [&response(recorded), &response(live)]);
+        let mut step = RecordedStep { response: response(recorded), ..RecordedStep::default() };
+        step.request.target = path.to_string();
+        values.learn(0, &step, &response(live));
     }
-    let sent = request.with_values(&mut |context, text| Some(values.get(context, text)?.text.clone()));
+    let sent = request
+        .with_values(&mut |context, text| Some(values.get(&RecordedStep::default(), context, text)?.1.text.clone()));
     assert_eq!(format!("{} {}", sent.target, String::from_utf8_lossy(&sent.body)).trim_end(), expected);
 }
 

@@ -1,0 +1,109 @@
+//! Reads a HAR file with the bodies that Playwright keeps beside it, in its folder or in a zip file.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Component, Path};
+
+use import::{MAX_INPUT_BYTES, RecordedTraffic};
+use runner::TextFile;
+use zip::ZipArchive;
+
+/// How many more bytes a recording may have, unpacked; `None` once it has too many.
+struct ByteBudget(Option<usize>);
+
+pub(super) fn read(file: &str) -> Result<RecordedTraffic, String> {
+    let unreadable = |error: io::Error| format!("the recording `{file}` cannot be read: {error}");
+    let path = Path::new(file);
+    let mut budget = ByteBudget(Some(MAX_INPUT_BYTES));
+    let is_archive = path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("zip"));
+    let read = if is_archive { read_archive(path, &mut budget) } else { read_plain(path, &mut budget) };
+    if budget.0.is_none() {
+        let limit = MAX_INPUT_BYTES >> 20;
+        return Err(format!("`{file}` is larger than the {limit} MiB that a recording may have; record a shorter one"));
+    }
+    let traffic = read.map_err(unreadable)?.map_err(|it| format!("`{file}`: {}; {}", it.message, it.help))?;
+    if traffic.exchanges.iter().all(|it| it.is_foreign) {
+        return Err(format!("`{file}` has no request that a server has answered, beside images, styles and scripts"));
+    }
+    Ok(traffic)
+}
+
+type Parsed = Result<RecordedTraffic, import::ImportError>;
+
+fn read_plain(path: &Path, budget: &mut ByteBudget) -> io::Result<Parsed> {
+    budget.charge(path.metadata()?.len() as usize)?;
+    let text = TextFile::read(path)?.text;
+    Ok(import::read_traffic(&text, &mut |name| {
+        // A recording must not make us send any other file of the user.
+        let is_beside = matches!(Vec::from_iter(Path::new(name).components())[..], [Component::Normal(_)]);
+        let attached = path.with_file_name(name);
+        if !is_beside || name.starts_with('.') || !attached.symlink_metadata().ok()?.is_file() {
+            return None;
+        }
+        budget.read(File::open(attached).ok()?).ok()
+    }))
+}
+
+fn read_archive(path: &Path, budget: &mut ByteBudget) -> io::Result<Parsed> {
+    let mut archive = ZipArchive::new(File::open(path)?)?;
+    let name = archive.file_names().flatten().find(|name| name.ends_with(".har")).map(String::from);
+    let name = name.ok_or(io::Error::other("it has no `.har` file; a trace is no recording, so use `recordHar`"))?;
+    let bytes = budget.read(archive.by_name(&name)?)?;
+    Ok(import::read_traffic(&String::from_utf8_lossy(&bytes), &mut |name| {
+        budget.read(archive.by_name(name).ok()?).ok()
+    }))
+}
+
+impl ByteBudget {
+    fn charge(&mut self, bytes: usize) -> io::Result<()> {
+        self.0 = self.0.and_then(|left| left.checked_sub(bytes));
+        self.0.map(drop).ok_or(io::ErrorKind::FileTooLarge.into())
+    }
+
+    fn read(&mut self, source: impl Read) -> io::Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        source.take(self.0.unwrap_or(0) as u64 + 1).read_to_end(&mut bytes)?;
+        self.charge(bytes.len()).map(|()| bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use serde_json::json;
+
+    use super::*;
+
+    fn har_with_body_in(name: &str) -> String {
+        let request = json!({"method": "POST", "url": "http://shop/buy", "postData": {"text": "", "_file": name}});
+        let socket = json!({"request": {"method": "GET", "url": "ws://shop:81/chat"}, "response": {"status": 101}});
+        json!({"log": {"entries": [{"request": request, "response": {"status": 200}}, socket]}}).to_string()
+    }
+
+    #[test]
+    fn a_body_is_read_only_from_beside_the_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let [body, har] = ["1.json", "walk.har"].map(|name| folder.path().join(name));
+        std::fs::write(&body, "[7]").unwrap();
+        for (name, expected) in [("1.json", "[7]"), ("2.json", ""), (body.to_str().unwrap(), "")] {
+            std::fs::write(&har, har_with_body_in(name)).unwrap();
+            let exchange = read(har.to_str().unwrap()).unwrap().exchanges.remove(0);
+            assert_eq!((&exchange.body[..], exchange.lacks_body), (expected.as_bytes(), expected.is_empty()));
+        }
+    }
+
+    #[test]
+    fn a_zip_file_has_the_recording_and_its_bodies() {
+        let file = tempfile::NamedTempFile::with_suffix(".zip").unwrap();
+        let mut archive = zip::ZipWriter::new(file.as_file());
+        for (name, content) in [("1.json", "[7]"), ("har.har", &har_with_body_in("1.json"))] {
+            archive.start_file(name, zip::write::SimpleFileOptions::default()).unwrap();
+            archive.write_all(content.as_bytes()).unwrap();
+        }
+        archive.finish().unwrap();
+        let traffic = read(file.path().to_str().unwrap()).unwrap();
+        assert_eq!(traffic.exchanges[0].body, b"[7]");
+        assert_eq!(Vec::from_iter(traffic.left_out), ["WebSocket to shop:81"]);
+    }
+}
