@@ -40,12 +40,13 @@ fn application(folder: &tempfile::TempDir, settings: &str) -> (Connection, Store
 
 fn dump(app: &Connection) -> Vec<String> {
     let queries = [
-        "PRAGMA integrity_check",
         "SELECT id || loud FROM users",
         "SELECT id || user_id || typeof(body) || hex(body) FROM notes",
         r#"SELECT rowid || quote(value) FROM "odd ""name""#,
         "SELECT note || tag || uses FROM tags",
         "SELECT text FROM search('user')",
+        // FTS5 checks what this connection has cached of its index. Only a query notices the writes of others.
+        "PRAGMA integrity_check",
     ];
     let rows =
         |sql| Vec::from_iter(app.prepare(sql).unwrap().query_map([], |row| row.get(0)).unwrap().map(Result::unwrap));
@@ -73,7 +74,7 @@ fn random_writes_are_undone_and_leave_a_sound_file() {
             let (mark, expected) = rng.pick(&states);
             wait(stores.restore(mark)).unwrap();
             assert_eq!(&dump(&app), expected);
-            assert_eq!(expected[0], "ok");
+            assert_eq!(expected.last().unwrap(), "ok");
             assert!(changes(&mut stores, mark).is_empty());
         }
     }
