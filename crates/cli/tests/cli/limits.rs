@@ -52,6 +52,13 @@ fn peak(bench: &Bench, arguments: &[&str]) -> (CommandOutput, u64) {
     (CommandOutput { code: status.code().unwrap_or(-1), out, err: String::new() }, most * 1024)
 }
 
+/// The megabytes that a check needs for next to nothing. Most are pages of the program, of which one kernel maps
+/// twice as many as another.
+fn idle_megabytes(bench: &Bench) -> u64 {
+    std::fs::write(bench.path("endless.edn.zst"), endless()).expect("a file");
+    peak(bench, &["check", "--time-limit", "200ms", "endless.edn.zst"]).1 / 1_000_000
+}
+
 #[test]
 #[ignore = "wall clock: cargo xtask test"]
 fn a_time_limit_stops_a_hard_search_with_what_is_known() {
@@ -74,12 +81,13 @@ fn a_time_limit_stops_a_hard_search_with_what_is_known() {
 fn a_memory_limit_holds_for_a_search() {
     let bench = Bench::new();
     bench.write("hard.jsonl", &hard());
-    let (ended, most) = peak(&bench, &["check", "--memory-limit", "60MB", "hard.jsonl"]);
+    let limit = idle_megabytes(&bench) + 30;
+    let (ended, most) = peak(&bench, &["check", "--memory-limit", &format!("{limit}MB"), "hard.jsonl"]);
     let ended = ended.expect(2);
-    assert!(ended.out.contains("the memory limit of 60MB"), "{}", ended.out);
+    assert!(ended.out.contains(&format!("the memory limit of {limit}MB")), "{}", ended.out);
     assert!(ended.out.contains("it is consistent up to there"), "{}", ended.out);
-    assert!(most < 66_000_000, "{most} bytes");
-    assert!(most > 30_000_000, "{most} bytes: it was stopped long before it had to be");
+    assert!(most < (limit + 6) * 1_000_000, "{most} bytes");
+    assert!(most > (limit - 30) * 1_000_000, "{most} bytes: it was stopped long before it had to be");
 }
 
 #[test]
@@ -88,12 +96,14 @@ fn a_memory_limit_holds_for_one_big_request() {
     let bench = Bench::new();
     // Nothing of the file is on disk, but all of it would be in memory.
     std::fs::File::create(bench.path("big.jsonl")).and_then(|file| file.set_len(1 << 30)).expect("a sparse file");
-    let (ended, most) = peak(&bench, &["check", "--memory-limit", "50MB", "--json", "big.jsonl"]);
+    let limit = idle_megabytes(&bench) + 15;
+    let (ended, most) = peak(&bench, &["check", "--memory-limit", &format!("{limit}MB"), "--json", "big.jsonl"]);
     let line = &ended.expect(2).json()[0];
     assert_eq!(line["verdict"], "unknown");
     let reason = line["reason"].as_str().expect("a reason");
-    assert!(reason.contains("the memory limit of 50MB leaves no room for 1073 MB more: reading big.jsonl"), "{reason}");
-    assert!(most < 55_000_000, "{most} bytes");
+    let expected = format!("the memory limit of {limit}MB leaves no room for 1073 MB more: reading big.jsonl");
+    assert!(reason.contains(&expected), "{reason}");
+    assert!(most < (limit + 5) * 1_000_000, "{most} bytes");
 }
 
 /// A history that takes minutes to read: one operation and thirteen gigabytes of empty lines,
