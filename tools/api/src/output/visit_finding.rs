@@ -31,13 +31,12 @@ impl VisitViolation<'_> {
         let check = &self.steps[refusal.index];
         let last = self.last_name();
         let mut lines = vec![
-            format!("A (step {last})"),
+            format!("A (step {}): {}", last.split(' ').next().unwrap_or_default(), endpoint_of(last)),
             "B: the same step, by a second user".into(),
             format!("For this, {}.", self.reached.describe()),
             format!("One visit after the other, B is refused at step {}:", check.name),
             format!("  {}", mismatch::describe(&refusal.response, &check.response)),
-            "In step, B sends each request right after A, and none overlap. Then both get a lone visitor's".into(),
-            format!("answers, up to step {last}."),
+            "With B right behind A at each step, both get through, although no requests overlap.".into(),
         ];
         if check.name != last {
             let (number, write) = (self.number(), endpoint_of(last));
