@@ -94,8 +94,8 @@ fn is_illegal_race(application: &Application, trial: &World<'_>) -> bool {
     let orders: [&[usize]; 5] = [&[0, 1], &[1, 0], &[0], &[1], &[]];
     let has_all_acknowledged = |order: &&[usize]| (0..2).all(|it| order.contains(&it) || !is_acknowledged(trial, it));
     let legal = Vec::from_iter(orders.into_iter().filter(has_all_acknowledged).map(|it| in_turn(application, it)));
-    let refuses_second =
-        |first: usize| !is_acknowledged(&legal[first], 1) && legal[first].state == in_turn(application, &[first]).state;
+    // An error status is a refusal, whatever the request has committed before it.
+    let refuses_second = |first: usize| !is_acknowledged(&legal[first], 1);
     let is_somebody_misled = legal[0].state != legal[1].state || application.hands_out_tokens;
     let both_pass = is_acknowledged(trial, 0) && is_acknowledged(trial, 1) && refuses_second(0) && refuses_second(1);
     legal.iter().all(|run| run.state != trial.state)
