@@ -172,6 +172,16 @@ fn lacks_header(sent: &Json, target: &str) -> bool {
     sent["headersSize"].as_u64().is_some_and(|recorded| recorded >= (size + "Cookie: a=b\r\n".len()) as u64)
 }
 
+/// Some tools have the redirect and the cookies only in fields of their own.
+fn response_headers(response: &Json) -> Pairs {
+    let mut headers = pairs(&response["headers"]);
+    headers.push(("location".into(), string(&response["redirectURL"])));
+    if !headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("set-cookie")) {
+        headers.extend(response["cookies"].as_array().into_iter().flatten().map(set_cookie_header));
+    }
+    headers
+}
+
 impl Entry {
     fn from_json(json: &Json, line: usize) -> Option<Entry> {
         let (sent, response) = (&json["request"], &json["response"]);
@@ -205,11 +215,6 @@ impl Entry {
         let content = if is_packed { String::new() } else { content(&response["content"]) };
         let started = string(&json["startedDateTime"]).parse::<jiff::Timestamp>();
         let started_ms = started.map_or(0, |time| time.as_millisecond());
-        let mut headers = pairs(&response["headers"]);
-        headers.push(("location".into(), string(&response["redirectURL"])));
-        if !headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("set-cookie")) {
-            headers.extend(response["cookies"].as_array().into_iter().flatten().map(set_cookie_header));
-        }
         let sent_cookies = if cookies.is_empty() { pairs(&sent["cookies"]) } else { cookies };
         // Other tools count the size in other ways.
         let is_chromium = json["_resourceType"].is_string();
@@ -238,7 +243,7 @@ impl Entry {
             ended_ms: started_ms.saturating_add(json["time"].as_f64().unwrap_or(0.0) as i64),
             resource_type: string(&json["_resourceType"]).to_ascii_lowercase(),
             status: if response.is_null() { 200 } else { response["status"].as_u64().unwrap_or(0) },
-            headers,
+            headers: response_headers(response),
             content_type: string(&response["content"]["mimeType"]).to_ascii_lowercase(),
             lacks_content: content.is_empty() && (has_size || is_unsized || is_packed),
             content,
