@@ -154,13 +154,13 @@ fn what_cannot_be_replayed_is_refused_with_its_cause() {
 }
 
 /// Records a walk through the shop and its mail service, and searches it, with one command.
-fn explore_shop(bugs: &str, times: &str) -> (Bench, CommandOutput) {
+fn explore_shop(bugs: &str, times: &str, walk_arguments: &[&str]) -> (Bench, CommandOutput) {
     let bench = Bench::new();
     bench.write("plan.toml", SHOP_PLAN);
     bench.write("shop.py", include_str!("har_shop.py"));
     let bugs = format!("--set=system.env.BUGS={bugs}");
     let quick = [times, "--jobs=1", "--set=api.settle=2s", "--set=recovery.timeout=3s"];
-    let walk = ["--", "/usr/bin/python3", "shop.py", "walk"];
+    let walk = [&["--", "/usr/bin/python3", "shop.py", "walk"], walk_arguments].concat();
     let output = bench.assize(&[&["explore", "plan.toml", "--record=walk.har", &bugs], &quick[..], &walk].concat());
     (bench, output)
 }
@@ -169,7 +169,7 @@ fn explore_shop(bugs: &str, times: &str) -> (Bench, CommandOutput) {
 #[ignore = "slow: cargo xtask test"]
 fn limits_visits_links_workers_and_caches_show_their_bugs_on_sqlite() {
     testkit::require!(virtual time);
-    let (bench, output) = explore_shop("link stock refund cache outbox", "--times=16");
+    let (bench, output) = explore_shop("link stock refund cache outbox", "--times=16", &[]);
     output.expect(1).says(&[
         "6 of 6 recorded writes replay",
         "5 distinct failures",
@@ -190,9 +190,23 @@ fn limits_visits_links_workers_and_caches_show_their_bugs_on_sqlite() {
 #[ignore = "slow: cargo xtask test"]
 fn the_correct_shop_passes_at_its_limits() {
     testkit::require!(virtual time);
-    let (_bench, output) = explore_shop("none", "--times=8");
+    let (_bench, output) = explore_shop("none", "--times=8", &[]);
     output.expect(0).says(&[
         "limit: one more `POST /pay` fits if `products.stock` of row 1 was lowered from 100 to 1",
         "limit: one more `POST /refunds` fits if it was sent once before",
     ]);
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn an_edit_that_is_refused_when_repeated_does_not_go_last() {
+    testkit::require!(virtual time);
+    let (bench, _) = explore_shop("none", "--times=1", &["edits"]);
+    let learnt = std::fs::read_to_string(bench.path("runs/explore/latest/api.toml")).unwrap();
+    let goes_last = |name: &str| {
+        let step = learnt.split("[[step]]").find(|step| step.contains(name)).expect(name);
+        step.contains("edit = true")
+    };
+    assert!(goes_last("POST /email"), "{learnt}");
+    assert!(!goes_last("POST /state"), "{learnt}");
 }

@@ -94,6 +94,14 @@ class Shop:
             return 409
         return {"id": self.one("INSERT INTO refunds (order_id, amount) VALUES (?, ?) RETURNING id", order_id, amount)}
 
+    def post_state(self, order_id, state):
+        update = "UPDATE orders SET state = ?1 WHERE id = ?2 AND state != ?1 RETURNING 1"
+        return {} if self.one(update, state, order_id) else 409
+
+    def post_email(self, email):
+        self.one("UPDATE users SET email = ? WHERE id = ?", email, self.user)
+        return {}
+
     def post_price(self, price):
         if "cache" in BUGS:
             cache.clear()
@@ -150,6 +158,9 @@ def walk(shop, mail):
     send(f"{shop}/refunds", token, order_id=order, amount=8)
     send(f"{shop}/price", price=18)
     send(f"{shop}/price")
+    if "edits" in sys.argv:
+        send(f"{shop}/state", token, order_id=order, state="shipped")
+        send(f"{shop}/email", token, email="anna@example.test")
 
 
 if sys.argv[1] == "walk":

@@ -11,8 +11,8 @@ use super::compared::{Behaviour, StepKind};
 use super::replay::Replay;
 use super::watching::{self, WatchedReplay, WatchedStep};
 use super::{ownership, quantities, single_use};
-use crate::abort::Sent;
-use crate::file::recording::{StepRole, endpoint_of};
+use crate::abort::{Sent, attempt};
+use crate::file::recording::{StepId, StepRole, endpoint_of};
 use crate::file::template::plain_text;
 use crate::judging::answers::ApiResponse;
 use crate::judging::bookkeeping::is_named_like_bookkeeping;
@@ -61,7 +61,17 @@ pub(crate) async fn learn(replay: &mut Replay, keeps_ignored: bool, ledger: &mut
     }
     leave_out(replay, watched, ledger);
     leave_out_unseen_writes(replay, &whole, ledger);
+    promote_refused_edits(replay).await?;
     Ok(summary(replay, watched))
+}
+
+/// An edit that is refused when repeated is a step in a workflow, or carries a version. It does not go last.
+async fn promote_refused_edits(replay: &mut Replay) -> Sent<()> {
+    for index in Vec::from_iter(replay.file.writes().filter(|index| replay.file.step(*index).is_edit)) {
+        let repeated = attempt(replay.send(StepId::first(index)).await)?;
+        replay.file.step_mut(index).is_edit = repeated.is_ok_and(|outcome| outcome.is_as_recorded);
+    }
+    Ok(())
 }
 
 fn choose_compared(replay: &mut Replay, watched: &WatchedReplay, login_steps: &BTreeSet<usize>, keeps_ignored: bool) {
