@@ -93,6 +93,11 @@ pub const PLAN_IMPORT: Target = (
 
 fn plan_import(text: &str) {
     drop(import::import("input", text, &import::ImportOptions::default(), &|_| None));
+    if let Ok(visit) = import::RecordedVisit::read(text, "shop", &mut |_| None) {
+        // No replay fails, so each account becomes fresh.
+        let learnt = visit.learn(&mut |visits| Ok::<_, ()>(vec![None; visits.len()]));
+        learnt.into_iter().flatten().for_each(|changes| drop(visit.workload(&changes)));
+    }
 }
 
 pub const SUITE: Target = (

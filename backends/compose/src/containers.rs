@@ -96,7 +96,14 @@ impl<'a> ComposeNodes<'a> {
         folder: &Folder,
     ) -> Result<(ComposeNodes<'a>, Vec<String>), RunError> {
         let (mut isolated, prefix) = (project.clone(), tools.docker.name_of(""));
-        let networks = ProjectNetworks::create(tools.docker, project)?;
+        let networks = ProjectNetworks::create(tools.docker, project, system.is_offline)?;
+        if system.is_offline && (system.publish || !networks.is_reachable) {
+            return Err(RunError::Unavailable(
+                "Docker publishes no port of a network without a route out, so with `system.offline` clients must reach \
+                 the containers' own addresses; rootless Docker, Docker Desktop and `system.publish` do not allow that"
+                    .into(),
+            ));
+        }
         let mut localhost = LocalhostPorts::claim(system, plan, &networks)?;
         let copied = crate::mounts::redirect_to_copies(&mut isolated, tools)?;
         crate::exec::mount_sdk_folders(&mut isolated, plan, folder)?;

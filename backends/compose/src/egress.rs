@@ -31,7 +31,7 @@ impl EgressFilter {
             return Err(format!("`{service}` is not running"));
         }
         let addresses = states.values().flat_map(|state| &state.addresses).chain(&nodes.fixed_addresses);
-        let rules = ruleset(&addresses.copied().collect()).to_string();
+        let rules = ruleset(&addresses.copied().collect(), nodes.system.is_offline).to_string();
         for state in states.values() {
             let known = self.shells.remove(&state.pid);
             let entered = known.map_or_else(|| nodes.tools.network_shell(Some(state)), Ok);
@@ -50,7 +50,7 @@ impl EgressFilter {
 }
 
 /// It lists addresses and no subnets, because the gateway of a subnet is the host.
-fn ruleset(services: &BTreeSet<IpAddr>) -> Ruleset {
+fn ruleset(services: &BTreeSet<IpAddr>, answers_clients: bool) -> Ruleset {
     let mut ruleset = Ruleset::new(TABLE);
     ruleset.chain(CHAIN, "output", 0);
     ruleset.rule(CHAIN, "oifname lo accept");
@@ -58,6 +58,9 @@ fn ruleset(services: &BTreeSet<IpAddr>) -> Ruleset {
     for address in services {
         let family = if address.is_ipv4() { "ip" } else { "ip6" };
         ruleset.rule(CHAIN, &format!("{family} daddr {address} accept"));
+    }
+    if answers_clients {
+        ruleset.rule(CHAIN, "tcp flags & (syn | ack) != syn accept");
     }
     ruleset.rule(CHAIN, "reject with icmpx type no-route");
     ruleset

@@ -54,14 +54,13 @@ impl NodeLauncher for ComposeLauncher<'_> {
     }
 
     fn start(&mut self, _nodes: &[NodeId], deadline: Time) -> Result<(), RunError> {
-        let Some(postponed) = self.postponed.take() else { return self.up(&[], &[], deadline) };
-        if postponed.is_empty() {
+        self.start_services(deadline)?;
+        // An internal network still reaches this machine, which may run a mail server.
+        let Some(node) = self.nodes.system.selection.nodes.first().filter(|_| self.nodes.system.is_offline) else {
             return Ok(());
-        }
-        // Compose would run the jobs again, and give up on a service that was unhealthy before the fixture.
-        self.wait_for_dependencies(&postponed, deadline + self.extra_start_time())?;
-        self.began = None;
-        self.up(&["--no-deps"], &postponed, deadline)
+        };
+        let closed = self.fixture.egress.close(self.nodes, node);
+        closed.map_err(|why| RunError::Unavailable(format!("the routes to this machine cannot be closed: {why}")))
     }
 
     fn as_service_launcher(&mut self) -> Option<&mut dyn ServiceLauncher> {
@@ -143,6 +142,17 @@ impl<'a> ComposeLauncher<'a> {
             fixture: FixtureRunner::new(nodes, stop),
             postponed: None,
         }
+    }
+
+    fn start_services(&mut self, deadline: Time) -> Result<(), RunError> {
+        let Some(postponed) = self.postponed.take() else { return self.up(&[], &[], deadline) };
+        if postponed.is_empty() {
+            return Ok(());
+        }
+        // Compose would run the jobs again, and give up on a service that was unhealthy before the fixture.
+        self.wait_for_dependencies(&postponed, deadline + self.extra_start_time())?;
+        self.began = None;
+        self.up(&["--no-deps"], &postponed, deadline)
     }
 
     /// Starts these services, or all if none is named. Returns when Compose is done and every job has succeeded.

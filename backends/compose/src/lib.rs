@@ -90,6 +90,11 @@ impl Backend for ComposeBackend {
             let text = format!("commands in `fixture.service` must reach only the run's services, but {obstacle}");
             return Err(RunError::Unavailable(text));
         }
+        if system.is_offline
+            && let Some(obstacle) = &*no_filter
+        {
+            return Err(RunError::Unavailable(format!("with `system.offline` no route may lead out, but {obstacle}")));
+        }
         upgrades::pull_images(plan, &docker)?;
         let (nodes, notes) = ComposeNodes::prepare(system, project, &tools, &guard, plan, journal.folder())?;
         journal.started(plan, BACKEND.name, &notes)?;

@@ -25,12 +25,21 @@ pub(crate) struct ProjectNetworks {
 }
 
 impl ProjectNetworks {
-    pub fn create(docker: &DockerProject, project: &ComposeProject) -> Result<ProjectNetworks, RunError> {
+    /// With `are_internal`, none has a route out.
+    pub fn create(
+        docker: &DockerProject,
+        project: &ComposeProject,
+        are_internal: bool,
+    ) -> Result<ProjectNetworks, RunError> {
         let mut networks = ProjectNetworks { is_reachable: true, ..ProjectNetworks::default() };
         for (name, definition) in project.resources("networks") {
             let invalid = |why: String| RunError::Unavailable(format!("the network `{name}` {why}"));
             let configured = AddressPool::from_definition(definition).map_err(invalid)?;
-            let created = create_network(docker, name, definition).map_err(|error| creation_error(name, &error))?;
+            let mut definition = definition.clone();
+            if are_internal {
+                definition["internal"] = true.into();
+            }
+            let created = create_network(docker, name, &definition).map_err(|error| creation_error(name, &error))?;
             let bridge = format!("br-{:.12}", created["Id"].as_str().unwrap_or_default());
             networks.is_reachable &= Path::new("/sys/class/net").join(&bridge).exists();
             networks.bridges.push(bridge);

@@ -91,6 +91,11 @@ impl CallDecoder {
         self.protocol.as_ref().is_some_and(|protocol| protocol.is_in_transaction())
     }
 
+    /// Whether the last reply goes on. In HTTP it is reported with its first line, and otherwise at its end.
+    pub fn is_in_reply(&self) -> bool {
+        self.protocol.as_ref().is_some_and(|protocol| protocol.is_in_reply())
+    }
+
     fn is_at_start(&self) -> bool {
         !self.is_mid_stream && self.client_bytes == 0 && self.server_bytes == 0
     }

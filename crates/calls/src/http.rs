@@ -110,6 +110,10 @@ impl ProtocolDecoder for HttpDecoder {
         let is_tunnel = status == 101 || (method == RequestMethod::Connect && status < 300);
         require(!is_tunnel)
     }
+
+    fn is_in_reply(&self) -> bool {
+        self.responses.is_in_message()
+    }
 }
 
 impl HttpStream {

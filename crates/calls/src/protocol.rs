@@ -26,6 +26,11 @@ pub(crate) trait ProtocolDecoder: Debug + Send + Sync {
     fn is_in_transaction(&self) -> bool {
         false
     }
+
+    /// Whether more bytes belong to the reply that was reported last.
+    fn is_in_reply(&self) -> bool {
+        false
+    }
 }
 
 /// What outlasts the decoder of a protocol. All reply in the order of the calls. Invariant: ended <= sent.

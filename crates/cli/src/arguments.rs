@@ -111,7 +111,7 @@ pub enum Command {
     /// Find the highest rate at which a plan meets its objectives
     #[command(after_help = help::CAPACITY)]
     Capacity {
-        /// The plan: a file, or the name of a built-in plan
+        /// The plan: a file, or the name of a built-in plan. With `--har`, also a Compose file
         plan: String,
         #[command(flatten)]
         options: crate::capacity::CapacityOptions,

@@ -8,21 +8,27 @@ use base::units::{parse_duration, parse_rate, show_duration};
 use clap::Args;
 use measure::capacity::{Capacity, CapacitySearch, RateAttempt, RateOutcome, WIDTH};
 use report::{Bottleneck, show_rate};
-use run::capacity::CapacityPlan;
+use run::capacity::{CapacityPlan, RefusedStep, VisitLoad};
 use run::{PlanText, RunError, RunSeries, Stop};
 
+use self::recording::{ADD_DATA, RecordedLoad};
 use crate::arguments::{Setting, setting};
 use crate::exit::{CliResult, Exit, exit_of, stop_on_signals, usage};
 use crate::over::Over;
 use crate::run::plan_text;
 
 mod curve;
+mod recording;
+mod visit_plan;
 
 const LABEL_WIDTH: usize = 13;
 
 /// Options of `capacity`.
 #[derive(Args, Debug, Clone)]
 pub struct CapacityOptions {
+    /// A recording from `assize run --record`. Each visit makes it as a new user, and the plan of that load is saved
+    #[arg(long, value_name = "FILE")]
+    pub har: Option<String>,
     /// How long each rate is measured, after the plan's warm-up. Both last at least as long as a visit pauses
     #[arg(long, value_name = "TIME", default_value = "5s")]
     pub each: String,
@@ -54,7 +60,13 @@ pub struct CapacityOptions {
 pub fn command(plan: &str, options: &CapacityOptions) -> CliResult {
     let over = options.over.as_deref().map(Over::parse).transpose().map_err(usage)?;
     let stop = stop_on_signals()?;
-    let request = CapacityRequest::read(plan_text(plan)?, options, &stop).map_err(usage)?;
+    let mut request = CapacityRequest::read(options, &stop).map_err(usage)?;
+    let recorded = options.har.as_ref().map(|har| RecordedLoad::learn(plan, har, &request)).transpose()?;
+    request.plan = match &recorded {
+        Some(recorded) => recorded.save(request.from)?,
+        None => plan_text(plan).map(|(name, text)| PlanText::new(name, text).with(options.set.iter().cloned()))?,
+    };
+    request.visit = recorded.as_ref().map(|recorded| recorded.visit);
     crate::run::show_chosen_addresses(&[&request.plan]);
     if let Some(over) = &over {
         return Ok(curve::command(over, &request));
@@ -67,12 +79,17 @@ pub fn command(plan: &str, options: &CapacityOptions) -> CliResult {
         runner.print_result(&search);
     }
     outcome?;
+    if let Some(recorded) = recorded {
+        recorded.save(search.found().passed.filter(|_| runner.refused.is_none()))?;
+    }
     Ok(runner.exit(&search))
 }
 
 /// The validated command line, and the plan.
 struct CapacityRequest<'a> {
     plan: PlanText,
+    /// Set if the plan was made from a recording.
+    visit: Option<VisitLoad>,
     each: Duration,
     from: Option<f64>,
     to: f64,
@@ -81,7 +98,8 @@ struct CapacityRequest<'a> {
 }
 
 impl<'a> CapacityRequest<'a> {
-    fn read((name, text): (String, String), options: &'a CapacityOptions, stop: &'a Stop) -> Result<Self, String> {
+    /// The plan is still empty.
+    fn read(options: &'a CapacityOptions, stop: &'a Stop) -> Result<Self, String> {
         let each = parse_duration(&options.each)?;
         if each < Duration::from_millis(100) {
             return Err(format!("`--each {}` is too short to measure a rate; choose some seconds", options.each));
@@ -94,8 +112,8 @@ impl<'a> CapacityRequest<'a> {
         if to <= 0.0 || from.is_some_and(|from| from > to) {
             return Err("`--to` must be above 0, and not below `--from`".into());
         }
-        let plan = PlanText::new(name, text).with(options.set.iter().cloned());
-        Ok(CapacityRequest { plan, each, from, to, options, stop })
+        let plan = PlanText::new(String::new(), String::new());
+        Ok(CapacityRequest { plan, visit: None, each, from, to, options, stop })
     }
 
     /// Prints a line, unless only JSON is wanted.
@@ -114,6 +132,26 @@ struct CapacityRunner<'a> {
     error_shares: Vec<f64>,
     /// Of the runs that did not pass, each with its folder.
     bottlenecks: Vec<(Bottleneck, String)>,
+    /// Of the last run that passed, if it had scenarios.
+    passed_load: Option<ScenarioLoad>,
+    /// The step whose data has run out, and the most frequent error of that run.
+    refused: Option<(RefusedStep, String)>,
+}
+
+/// What a rate of scenarios amounts to.
+#[derive(Clone, Copy)]
+struct ScenarioLoad {
+    rate: f64,
+    requests: f64,
+    users: f64,
+}
+
+impl ScenarioLoad {
+    fn new(rate: f64, results: &report::RunResults) -> Option<ScenarioLoad> {
+        let users = &results.over_time.users;
+        let mean = users.iter().sum::<f64>() / users.len() as f64;
+        (!users.is_empty()).then_some(ScenarioLoad { rate, requests: results.rate.achieved, users: mean })
+    }
 }
 
 impl<'a> CapacityRunner<'a> {
@@ -122,7 +160,15 @@ impl<'a> CapacityRunner<'a> {
         let mut plan = CapacityPlan::new(&request.plan, request.each, extra_override)?;
         plan.start_rate = request.from.unwrap_or(plan.start_rate);
         plan.max_rate = request.to;
-        Ok(CapacityRunner { request, plan, error_shares: Vec::new(), bottlenecks: Vec::new() })
+        request.visit.into_iter().for_each(|visit| plan.follow(visit));
+        Ok(CapacityRunner {
+            request,
+            plan,
+            error_shares: Vec::new(),
+            bottlenecks: Vec::new(),
+            passed_load: None,
+            refused: None,
+        })
     }
 
     /// Runs one rate after another, and prints a line for each.
@@ -131,7 +177,11 @@ impl<'a> CapacityRunner<'a> {
         self.plan.search(RunSeries::new(options.seed.unwrap_or(1), &options.runs, stop), &mut |attempt, results| {
             self.request.print_line(&line(attempt, results));
             self.error_shares.push(results.availability.map_or(0.0, |answered| 1.0 - answered));
-            if !matches!(attempt.outcome, RateOutcome::Passed) {
+            if let Some(step) = self.plan.refused_step(results) {
+                self.refused = Some((step, results.error_messages.first().map_or(String::new(), |it| it.kind.clone())));
+            } else if attempt.outcome == RateOutcome::Passed {
+                self.passed_load = ScenarioLoad::new(attempt.rate, results);
+            } else {
                 self.bottlenecks.extend(results.diagnosis.bottleneck.clone().map(|it| (it, results.folder.clone())));
             }
             crate::run::show_node_exit(results);
@@ -147,7 +197,8 @@ impl<'a> CapacityRunner<'a> {
         } else {
             ""
         };
-        let visit = self.plan.longer_visit().map(show_duration).map_or(String::new(), |visit| {
+        let longer_visit = self.plan.longer_visit().filter(|_| self.request.visit.is_none());
+        let visit = longer_visit.map(show_duration).map_or(String::new(), |visit| {
             format!("\n(a visit pauses for up to {visit}, so each warm-up and each load lasts at least that long)")
         });
         format!("{}: {}{defaults}{visit}\n", self.request.plan.name, objectives.join(", "))
@@ -158,9 +209,37 @@ impl<'a> CapacityRunner<'a> {
         if self.request.options.json {
             println!("{}", self.json(search, &found));
         } else {
-            print!("{}", table(search, &found, self.plan.wanted_rate(), self.errors(search)));
+            println!();
+            match &self.refused {
+                Some((step, answer)) => print_row("no capacity", &[step.to_string(), answer.clone(), ADD_DATA.into()]),
+                None => self.rows(search, &found).into_iter().for_each(|(label, text)| print_row(label, &[text])),
+            }
             self.print_bottleneck();
+            self.request.visit.iter().for_each(|_| println!("{:<LABEL_WIDTH$}{}", "plan", self.request.plan.name));
         }
+    }
+
+    fn rows(&self, search: &CapacitySearch, found: &Capacity) -> Vec<(&'static str, String)> {
+        let mut rows = vec![("capacity", bracket(found))];
+        rows.extend(self.load_at(found).map(|ScenarioLoad { rate, requests, users }| {
+            let [visits, requests] = [rate, requests].map(|rate| show_rate(rate).replace("/s", ""));
+            let users = if users < 10.0 { format!("{users:.1}") } else { format!("{users:.0}") };
+            ("that is", format!("{visits} visits a second, {requests} requests a second, {users} users at once"))
+        }));
+        if found.passed.is_some() && !is_confirmed(search) {
+            rows.push(("unconfirmed", "no longer run has shown that this rate lasts".into()));
+        }
+        rows.extend(search.mixed_rates().map(|(low, high)| {
+            let rates = if low == high { show_rate(low) } else { format!("{} to {}", show_rate(low), show_rate(high)) };
+            ("in between", format!("{rates} both passed and failed"))
+        }));
+        rows.extend(self.errors(search).map(|errors| ("errors", errors)));
+        rows.extend(further_rows(search, found, self.plan.wanted_rate()));
+        rows
+    }
+
+    fn load_at(&self, found: &Capacity) -> Option<ScenarioLoad> {
+        self.passed_load.filter(|load| Some(load.rate) == found.passed && self.refused.is_none())
     }
 
     /// The one that most runs with good evidence name. Of those runs the first had the highest rate.
@@ -174,12 +253,7 @@ impl<'a> CapacityRunner<'a> {
 
     fn print_bottleneck(&self) {
         let Some((bottleneck, folder)) = self.bottleneck() else { return };
-        let width = crate::view::width().clamp(40, 120) - LABEL_WIDTH;
-        let texts = [bottleneck.sentences()].into_iter().chain(bottleneck.figures.iter().cloned());
-        let mut label = "bottleneck";
-        for line in texts.flat_map(|text| report::wrap(&text, width)) {
-            println!("{:<LABEL_WIDTH$}{line}", std::mem::take(&mut label));
-        }
+        print_row("bottleneck", &[&[bottleneck.sentences()], &bottleneck.figures[..]].concat());
         println!("{:<LABEL_WIDTH$}{folder}/report.html", "report");
     }
 
@@ -211,7 +285,11 @@ impl<'a> CapacityRunner<'a> {
         serde_json::json!({
             "plan": self.request.plan.name,
             "objectives": objectives.collect::<Vec<_>>(),
-            "passed": found.passed,
+            "passed": found.passed.filter(|_| self.refused.is_none()),
+            "confirmed": is_confirmed(search),
+            "requests_per_second": self.load_at(found).map(|load| load.requests),
+            "users": self.load_at(found).map(|load| load.users),
+            "mixed": search.mixed_rates(),
             "failed": found.failed,
             "failed_by": found.failed_by,
             "undecided": found.undecided.as_ref().map(|(rate, reason)| serde_json::json!({ "rate": rate, "reason": reason })),
@@ -220,6 +298,17 @@ impl<'a> CapacityRunner<'a> {
             "bottleneck": self.bottleneck().map(|(bottleneck, _)| bottleneck),
             "attempts": attempts.collect::<Vec<_>>(),
         })
+    }
+}
+
+fn is_confirmed(search: &CapacitySearch) -> bool {
+    search.confirmations().last().is_some_and(|attempt| attempt.outcome == RateOutcome::Passed)
+}
+
+fn print_row(mut label: &str, paragraphs: &[String]) {
+    let width = crate::view::width().clamp(40, 120) - LABEL_WIDTH;
+    for line in paragraphs.iter().flat_map(|text| report::wrap(&text.replace(char::is_control, " "), width)) {
+        println!("{:<LABEL_WIDTH$}{line}", std::mem::take(&mut label));
     }
 }
 
@@ -235,16 +324,13 @@ fn outcome_name(outcome: &RateOutcome) -> (&'static str, Option<&str>) {
 fn line(attempt: &RateAttempt, results: &report::RunResults) -> String {
     let (outcome, reason) = outcome_name(&attempt.outcome);
     let reason = reason.map(|reason| format!("; {reason}")).unwrap_or_default();
-    format!("{:>11}  {outcome:<9}  {}{reason}", show_rate(attempt.rate), results.latency_line())
+    let length = show_duration(Duration::from_millis((results.load_seconds * 10.0).round() as u64 * 100));
+    format!("{:>11}  {outcome:<9}  {} over {length}{reason}", show_rate(attempt.rate), results.latency_line())
 }
 
-fn table(search: &CapacitySearch, found: &Capacity, wanted: Option<f64>, errors: Option<String>) -> String {
-    let mut text = String::from("\n");
-    let mut row = |name: &str, value: String| text.push_str(&format!("{name:<LABEL_WIDTH$}{value}\n"));
-    row("capacity", bracket(found));
-    if let Some(errors) = errors {
-        row("errors", errors);
-    }
+fn further_rows(search: &CapacitySearch, found: &Capacity, wanted: Option<f64>) -> Vec<(&'static str, String)> {
+    let mut rows = Vec::new();
+    let mut row = |name, value| rows.push((name, value));
     if let Some(wanted) = wanted {
         let status = match found.passed {
             Some(passed) if passed >= wanted => "met",
@@ -270,7 +356,7 @@ fn table(search: &CapacitySearch, found: &Capacity, wanted: Option<f64>, errors:
         "knee",
         found.knee.map_or("none".into(), |rate| format!("{}: above, p99 grows faster than the rate", show_rate(rate))),
     );
-    text
+    rows
 }
 
 fn bracket(found: &Capacity) -> String {

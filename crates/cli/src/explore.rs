@@ -1,7 +1,7 @@
 //! `assize explore`: reads the options, shows the progress of the search, and prints its failures.
 
 mod command_plan;
-mod har;
+pub(crate) mod har;
 mod openapi;
 mod output;
 mod plain_run;

@@ -35,8 +35,8 @@ pub fn root_template(root: &clap::Command) -> String {
 pub fn assize() -> String {
     let examples = columns([
         ("assize run etcd", "does a cluster keep its promise under faults?"),
-        ("assize capacity shop.toml", "how much load does it take, and what limits it?"),
         ("assize run compose.yaml --record walk.har", "record your clicks through an application"),
+        ("assize capacity compose.yaml --har walk.har", "how much load does it take, and why?"),
         ("assize explore compose.yaml --har walk.har", "where does that application break?"),
     ]);
     let codes = exit::TABLE.iter().map(|(code, about)| (format!("{code:>3}"), *about));
@@ -106,10 +106,11 @@ Examples:
 pub const CAPACITY: &str = "\
 Runs the plan without its faults. The rate is doubled until a run misses an objective or is not \
 valid; then rates in between are tried, until the highest that passed and the lowest that failed \
-are at most 10 % apart. Both are tried twice more, so it takes some minutes. If the plan has no \
-objective for latency, p99 < 100 ms and errors < 1 % are used.
+are at most 10 % apart. A longer run confirms the result, so it takes some minutes. If the plan has no \
+objective for latency, p99 < 100 ms and errors < 1 % are used, and for a recording p95 < 1 s.
 
 Examples:
+  assize capacity compose.yaml --har walk.har
   assize capacity raft-kv
   assize capacity my.toml --each 10s --from 5k/s --set objectives.p99=20ms
   assize capacity my.toml --over client.processes=1,2,4,8,16,32

@@ -235,8 +235,7 @@ pub fn line(event: &Event) -> Option<String> {
 }
 
 fn outcomes(tick: &Tick) -> String {
-    let mut text =
-        format!("{} ok, {} fail, {} info", show_count(tick.ok), show_count(tick.fail), show_count(tick.info));
+    let mut text = format!("{} ok, {} errors", show_count(tick.ok), show_count(tick.fail + tick.info));
     if !tick.errors.is_empty() {
         let errors: Vec<String> = tick.errors.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
         text.push_str(&format!(" ({})", errors.join(", ")));

@@ -74,6 +74,17 @@ pub(crate) struct CallActivity {
     pub sent_while_idle: f64,
     pub answered: f64,
     pub errors: f64,
+    /// The errors with which a server sheds load or gives up, and the connections that it has closed early.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub refused: f64,
+    /// The last of those, like `503`.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub refusal: String,
+    /// Those whose caller has closed the connection before the reply, and their whole time.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub abandoned: f64,
+    #[serde(skip_serializing_if = "is_zero")]
+    pub abandoned_seconds: f64,
     /// The part of all calls' time that lies in the interval, answered or not.
     pub open_seconds: f64,
     /// The whole time of the answered ones.
@@ -93,17 +104,32 @@ pub(crate) struct CallActivity {
 }
 
 impl CallActivity {
+    pub fn refuse(&mut self, refusal: &str) {
+        self.refused += 1.0;
+        refusal.clone_into(&mut self.refusal);
+    }
+
     /// Adds the counts and times of `other`, each times `factor`.
     pub fn add(&mut self, other: &CallActivity, factor: f64) {
         self.sent += factor * other.sent;
         self.sent_while_idle += factor * other.sent_while_idle;
         self.answered += factor * other.answered;
         self.errors += factor * other.errors;
+        self.refused += factor * other.refused;
+        if !other.refusal.is_empty() {
+            self.refusal.clone_from(&other.refusal);
+        }
+        self.abandoned += factor * other.abandoned;
+        self.abandoned_seconds += factor * other.abandoned_seconds;
         self.open_seconds += factor * other.open_seconds;
         self.answered_seconds += factor * other.answered_seconds;
         self.held_seconds += factor * other.held_seconds;
         add_times(&mut self.held_during, &other.held_during, factor);
     }
+}
+
+fn is_zero(amount: &f64) -> bool {
+    *amount == 0.0
 }
 
 pub(crate) fn add_times<K: Ord + Clone>(sum: &mut BTreeMap<K, f64>, times: &BTreeMap<K, f64>, factor: f64) {
@@ -138,12 +164,53 @@ pub struct NodeSample {
     pub busiest_process: f64,
     /// That process's name, and after a slash that of its executable.
     pub program: String,
-    /// How many processors its affinity and its control group allow it.
+    /// The name of the busiest thread.
+    pub thread: String,
+    /// How many processors its affinity and its control groups allow it.
     pub cpu_limit: Option<f64>,
+    /// What its control groups have counted since the last look.
+    #[serde(skip_serializing_if = "GroupCounters::is_empty")]
+    pub group: GroupCounters,
     /// The threads that run or wait for a processor now.
     pub runnable: u32,
     /// The threads in uninterruptible sleep, which is nearly always for a disk.
     pub blocked: u32,
+}
+
+/// The kernel's counters for the control group of a node, and for the groups above it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct GroupCounters {
+    /// For how long a CPU quota has stopped the group.
+    pub throttled: f64,
+    /// The path of the group with that quota, if it is not the node's own.
+    pub throttled_parent: Option<String>,
+    /// The lowest limit on memory, in bytes.
+    pub memory_limit: Option<u64>,
+    /// How often the use of memory has met a limit.
+    pub memory_limit_hits: f64,
+    /// The pages that were read again after they had been evicted.
+    pub refaults: f64,
+    /// For how long any thread has stalled for lack of memory. Only cgroup v2 says that.
+    pub memory_stall: f64,
+}
+
+impl GroupCounters {
+    fn is_empty(&self) -> bool {
+        *self == GroupCounters::default()
+    }
+
+    fn add(&mut self, other: &GroupCounters) {
+        if other.throttled > 0.0 {
+            self.throttled_parent.clone_from(&other.throttled_parent);
+        }
+        self.throttled += other.throttled;
+        self.memory_limit = other.memory_limit.or(self.memory_limit);
+        self.memory_limit_hits += other.memory_limit_hits;
+        self.refaults += other.refaults;
+        self.memory_stall += other.memory_stall;
+    }
 }
 
 /// The samples of a node.
@@ -152,6 +219,8 @@ pub struct NodeSample {
 pub(crate) struct NodeActivity {
     pub samples: u32,
     pub sum: NodeSample,
+    /// For how long the thread of each name has run or waited for a processor while it was the busiest.
+    pub busiest_threads: BTreeMap<String, f64>,
     pub samples_runnable: u32,
     pub samples_blocked: u32,
     /// Those with a runnable or a blocked thread.
@@ -167,6 +236,7 @@ impl NodeActivity {
     pub fn from_sample(sample: NodeSample) -> NodeActivity {
         NodeActivity {
             samples: 1,
+            busiest_threads: [(sample.thread.clone(), sample.busiest_thread)].into(),
             samples_runnable: (sample.runnable > 0).into(),
             samples_blocked: (sample.blocked > 0).into(),
             samples_busy: (sample.runnable + sample.blocked > 0).into(),
@@ -192,6 +262,8 @@ impl NodeActivity {
             self.sum.program.clone_from(&other.sum.program);
             self.sum.cpu_limit = other.sum.cpu_limit;
         }
+        self.sum.group.add(&other.sum.group);
+        add_times(&mut self.busiest_threads, &other.busiest_threads, 1.0);
         self.samples += other.samples;
         self.samples_runnable += other.samples_runnable;
         self.samples_blocked += other.samples_blocked;

@@ -21,7 +21,7 @@ mod tables;
 mod watching;
 mod wording;
 
-pub use activity::{ActivityInterval, CLIENTS, NodeSample};
+pub use activity::{ActivityInterval, CLIENTS, GroupCounters, NodeSample};
 pub use observed::{ObservedLoad, Symptom, bottleneck_from_clients};
 pub use results::{Bottleneck, BottleneckKind, CallCount, CallLoad, Diagnosis, LinkLoad, NodeLoad, RequestCalls};
 pub use watching::{CallMeter, ConnectionSample, NetworkWatcher, WatchedSegment};

@@ -51,17 +51,21 @@ pub struct Bottleneck {
     pub limit: String,
     /// A sentence on what fills it.
     pub cause: String,
-    /// The measurements behind both.
+    /// A sentence on what is usually done about it; empty if the cause is not known.
+    pub remedy: String,
+    /// The measurements behind them.
     pub figures: Vec<String>,
     /// For a busy process, the command of a profiler.
     pub profiler: Option<String>,
 }
 
 impl Bottleneck {
-    /// Both sentences, and a warning if the evidence is weak.
+    /// All sentences, and a warning if the evidence is weak.
     pub fn sentences(&self) -> String {
-        let warning = if self.is_weak { " The evidence is weak." } else { "" };
-        format!("{} {}{warning}", self.limit, self.cause)
+        let warning = if self.is_weak { "The evidence is weak." } else { "" };
+        let mut sentences = vec![&*self.limit, &self.cause, &self.remedy, warning];
+        sentences.retain(|sentence| !sentence.is_empty());
+        sentences.join(" ")
     }
 }
 
@@ -90,6 +94,12 @@ pub enum BottleneckKind {
     Generator,
     /// Other work on the machine.
     Machine,
+    /// A node's memory.
+    Memory,
+    /// A node that refuses calls.
+    Refusals,
+    /// A node whose callers give up.
+    Timeouts,
     /// Something that was not measured.
     #[default]
     #[serde(other)]

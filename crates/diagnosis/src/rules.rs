@@ -1,17 +1,21 @@
 //! The rules that name a bottleneck.
 //!
 //! A queue forms at the front, whatever its cause. So `path` first follows the waiting requests
-//! downstream. At the node where they stay, the first rule that matches says what is full, and
-//! `causes` what fills it. A new rule is one function, a line in a list here, and a row in `tests`.
+//! downstream. At the node where they stay, the first rule that matches says what is full,
+//! `causes` what fills it, and `remedies` what helps. A new rule is one function, a line in a list here, and a row in `tests`.
 
 mod causes;
 mod concurrency;
 mod cpu;
 mod disk;
+mod failures;
 mod generator;
 mod lock;
 mod member;
+mod memory;
 mod path;
+mod remedies;
+mod replicas;
 mod slow;
 #[cfg(test)]
 mod tests;
@@ -27,11 +31,11 @@ type Rule = fn(&Suspect<'_>) -> Option<Bottleneck>;
 const LIMITS: &[Rule] = &[
     generator::is_late,
     lock::held_by_transaction,
-    cpu::is_full,
-    disk::is_full,
+    resource_of_node,
     concurrency::pool,
     member::full_elsewhere,
     concurrency::workers,
+    failures::refusals_reach_clients,
     generator::is_busy,
 ];
 
@@ -42,6 +46,7 @@ const DELAYS: &[Rule] = &[
     lock::without_holder,
     member::is_slower,
     concurrency::inside,
+    failures::refusals_are_repeated,
     slow::without_queue,
 ];
 
@@ -49,6 +54,8 @@ const DELAYS: &[Rule] = &[
 const QUEUEING_FACTOR: f64 = 3.0;
 /// A system falls behind if it answers less than this share of the offered requests.
 const KEEPS_UP_SHARE: f64 = 0.9;
+/// What explains less of the latency is never the bottleneck.
+const MIN_SHARE_OF_LATENCY: f64 = 0.1;
 /// A shorter queue may be chance.
 const MIN_QUEUE: f64 = 5.0;
 /// Less heavy load is a hiccup.
@@ -66,10 +73,16 @@ pub(crate) fn bottleneck(load: &LoadSummary, symptom: Symptom) -> Option<Bottlen
         Symptom::Latency(_) | Symptom::LimitedRate => &[],
         Symptom::None => return None,
     };
-    let suspect = path::follow_queue(load);
+    let objective = if let Symptom::Latency(limit) = symptom { limit.as_secs_f64() } else { 0.0 };
+    let suspect = path::follow_queue(load, objective);
     let mut found = LIMITS.iter().chain(delays).find_map(|rule| rule(&suspect))?;
-    if found.kind != BottleneckKind::Member && found.node.as_deref() == Some(suspect.name) {
-        found.figures.extend(member::comparison(&suspect));
+    if let Some(node) = found.node.clone() {
+        let place = if node == suspect.name { suspect } else { suspect.other(&node) };
+        failures::add_timeouts(&place, &mut found);
+        replicas::add_others(&place, &mut found);
+    }
+    if !matches!(found.kind, BottleneckKind::Generator | BottleneckKind::Machine) {
+        load.pattern.into_iter().for_each(|pattern| remedies::add_pattern(pattern, &mut found));
     }
     found.is_weak |= load.seconds < ENOUGH_SECONDS;
     found.figures.push(format!(
@@ -79,6 +92,12 @@ pub(crate) fn bottleneck(load: &LoadSummary, symptom: Symptom) -> Option<Bottlen
         show_amount(load.clients.answered)
     ));
     Some(found)
+}
+
+/// Lack of memory shows as a busy disk or processor, so it comes first.
+fn resource_of_node(suspect: &Suspect<'_>) -> Option<Bottleneck> {
+    let limits: [Rule; 3] = [memory::is_short, cpu::is_full, disk::is_full];
+    limits.iter().find_map(|rule| rule(suspect)).filter(|_| !suspect.is_busy_with_other_work())
 }
 
 fn falls_behind(load: &LoadSummary) -> bool {

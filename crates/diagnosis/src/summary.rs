@@ -2,11 +2,13 @@
 
 mod links;
 mod nodes;
+mod pattern;
 
 #[cfg(test)]
 pub(crate) use self::links::ConnectionCeiling;
 pub(crate) use self::links::{CallSummary, LinkSummary, sum_links};
 pub(crate) use self::nodes::{MachineSummary, NodeSummary, sum_nodes};
+pub(crate) use self::pattern::LoadPattern;
 use crate::clients::{ClientIntervals, ClientSummary};
 use crate::{ObservedLoad, RequestCalls};
 
@@ -66,6 +68,7 @@ pub(crate) struct LoadSummary {
     pub nodes: Vec<NodeSummary>,
     pub links: Vec<LinkSummary>,
     pub requests: Vec<RequestCalls>,
+    pub pattern: Option<LoadPattern>,
 }
 
 impl LoadSummary {
@@ -76,8 +79,9 @@ impl LoadSummary {
             clients: clients.summary(load, levels),
             machine: MachineSummary::new(load, &levels.heavy),
             nodes: load.nodes.iter().filter_map(|name| Some(NodeSummary::new(name, nodes.get(&**name)?))).collect(),
-            links: links::summarize(load, levels, clients.slowest(&levels.light)),
+            links: links::summarize(load, clients, levels),
             requests: Vec::new(),
+            pattern: LoadPattern::find(load, clients, levels),
         }
     }
 

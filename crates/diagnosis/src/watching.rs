@@ -111,16 +111,19 @@ impl NetworkWatcher {
         let stream = self.streams.get(&ends);
         let is_new = segment.opens && stream.is_none_or(|it| !it.was_opened_by(segment));
         if is_new || stream.is_some_and(|it| it.has_gap_before(sender, segment)) {
-            self.close(ends);
+            self.close(ends, None);
         }
         if is_new || (sender == Sender::Client && !segment.data.is_empty()) {
             self.ensure_open(ends, segment);
         }
         if let Some(stream) = self.streams.get_mut(&ends) {
+            if segment.closes && sender == Sender::Server && segment.data.is_empty() && stream.is_unused(at) {
+                self.meter.refuse(stream.connection);
+            }
             stream.read(at, sender, segment, &mut self.meter);
         }
         if segment.closes {
-            self.close(ends);
+            self.close(ends, Some(sender));
         }
     }
 
@@ -150,7 +153,7 @@ impl NetworkWatcher {
         let samples = self.sampler.adjust(now)?;
         self.meter.set_sampled_hosts(samples.iter().map(|sample| self.hosts.server(&sample.server).into()).collect());
         let unwatched = Vec::from_iter(self.streams.keys().copied().filter(|ends| !self.sampler.watches(*ends)));
-        unwatched.into_iter().for_each(|ends| self.close(ends));
+        unwatched.into_iter().for_each(|ends| self.close(ends, None));
         Some(samples)
     }
 
@@ -158,7 +161,7 @@ impl NetworkWatcher {
     pub fn end_interval(&mut self, now: Time) -> ActivityInterval {
         if self.streams.len() > MAX_CONNECTIONS / 2 {
             let silent = self.streams.iter().filter(|(_, stream)| now.since(stream.last_seen) > MAX_SILENCE);
-            Vec::from_iter(silent.map(|(ends, _)| *ends)).into_iter().for_each(|ends| self.close(ends));
+            Vec::from_iter(silent.map(|(ends, _)| *ends)).into_iter().for_each(|ends| self.close(ends, None));
         }
         self.meter.advance(now);
         let mut interval = self.meter.end_interval();
@@ -192,9 +195,9 @@ impl NetworkWatcher {
         self.streams.insert(ends, WatchedStream::new(self.stream_count, first));
     }
 
-    fn close(&mut self, ends: ConnectionEnds) {
+    fn close(&mut self, ends: ConnectionEnds, closer: Option<Sender>) {
         if let Some(stream) = self.streams.remove(&ends) {
-            self.meter.close(stream.connection);
+            self.meter.close(stream.connection, closer);
         }
     }
 }

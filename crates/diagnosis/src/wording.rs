@@ -31,3 +31,10 @@ pub(crate) fn counted(count: f64, noun: &str) -> String {
     let count = count.round().max(1.0);
     if count == 1.0 { format!("1 {noun}") } else { format!("{count} {noun}s") }
 }
+
+/// The first few of some names.
+pub(crate) fn listed<'a>(names: impl ExactSizeIterator<Item = &'a str>) -> String {
+    const MAX_NAMES: usize = 4;
+    let more = names.len().checked_sub(MAX_NAMES).filter(|more| *more > 0).map(|more| format!("{more} more"));
+    Vec::from_iter(names.take(MAX_NAMES).map(quoted).chain(more)).join(", ")
+}

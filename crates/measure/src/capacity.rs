@@ -1,10 +1,10 @@
 //! The search for the highest rate that a system sustains: picks the next rate to try, and
 //! summarizes the runs so far.
 //!
-//! The search doubles the rate until a run fails, bisects the bracket (by ratio) until it is at
-//! most [`WIDTH`] wide, and repeats both of its ends twice. Noise can make one run pass or fail, so
-//! a rate that has both passed and failed is no longer used as an end. That widens the bracket, and
-//! further rates narrow it again.
+//! The search doubles the rate until a run fails, and bisects the bracket (by ratio) until it is at
+//! most [`WIDTH`] wide. It repeats the upper end, since noise can make one run fail. Rates that have
+//! both passed and failed are a range, which ends the bisection. One longer run then confirms the
+//! lower end. If that fails, further long runs go down until one passes.
 //!
 //! The result is a bracket, not a number: the limit moves from run to run, by more than the digits
 //! of any mean suggest.
@@ -14,12 +14,15 @@ use std::collections::BTreeMap;
 /// The lowest rate that failed is at most this much above the highest that passed.
 pub const WIDTH: f64 = 0.1;
 
-/// Rates closer than this ratio are not bisected: their runs differ only by noise.
-const MIN_GAP: f64 = 1.04;
+/// How often the upper end of the bracket must fail.
+const FAILURES: u32 = 2;
 
-/// How often each end of the final bracket must give the same outcome. If the limit varies by 1.5 %
-/// between runs, it is outside the bracket in 6 % of searches with two repeats, and 2 % with three.
-const REPEATS: u32 = 3;
+/// The limit is near a rate that has both passed and failed, so the next is only this much higher.
+const STEP_ABOVE_MIXED: f64 = 1.25;
+
+/// After a long run has failed, the next has at least and at most this share of its rate.
+const STEP_DOWN: (f64, f64) = (0.7, 0.85);
+const MAX_FAILED_CONFIRMATIONS: usize = 5;
 
 /// How often a rate is tried while its runs are undecided.
 const MAX_UNDECIDED_RUNS: u32 = 3;
@@ -62,6 +65,11 @@ pub struct CapacitySearch {
     start: f64,
     max_rate: f64,
     attempts: Vec<RateAttempt>,
+    /// The index of the first long run.
+    first_confirmation: Option<usize>,
+    /// The share of its planned time that the last run has lasted.
+    last_share: f64,
+    has_given_up: bool,
 }
 
 /// The result of a capacity search.
@@ -101,7 +109,14 @@ impl CapacitySearch {
     /// Starts a search at this rate, which must be positive.
     pub fn new(start: f64) -> CapacitySearch {
         assert!(start.is_finite() && start > 0.0, "a search cannot begin at a rate of {start}");
-        CapacitySearch { start, max_rate: f64::INFINITY, attempts: Vec::new() }
+        CapacitySearch {
+            start,
+            max_rate: f64::INFINITY,
+            attempts: Vec::new(),
+            first_confirmation: None,
+            last_share: 1.0,
+            has_given_up: false,
+        }
     }
 
     /// The same search, but it tries no rate above this one.
@@ -111,7 +126,37 @@ impl CapacitySearch {
 
     /// Records the outcome of a run.
     pub fn record(&mut self, attempt: RateAttempt) {
+        self.record_part(attempt, 1.0);
+    }
+
+    /// Records a run that was stopped after this share of its time.
+    pub fn record_part(&mut self, attempt: RateAttempt, share: f64) {
+        if self.is_confirming() {
+            self.first_confirmation.get_or_insert(self.attempts.len());
+        }
         self.attempts.push(attempt);
+        self.last_share = share;
+    }
+
+    /// Ends the search with its last run, which is undecided for a reason that a repeat would have too.
+    pub fn give_up(&mut self) {
+        self.has_given_up = true;
+    }
+
+    /// Whether the next run is a long one, which confirms that its rate lasts.
+    pub fn is_confirming(&self) -> bool {
+        self.first_confirmation.is_some() || self.next_short_rate().is_none()
+    }
+
+    /// The long runs.
+    pub fn confirmations(&self) -> &[RateAttempt] {
+        &self.attempts[self.first_confirmation.unwrap_or(self.attempts.len())..]
+    }
+
+    /// The lowest and the highest rate inside the bracket that have both passed and failed.
+    pub fn mixed_rates(&self) -> Option<(f64, f64)> {
+        let mixed = Bracket::new(&self.tallies()).mixed;
+        mixed.first().copied().zip(mixed.last().copied())
     }
 
     /// The recorded runs, in order.
@@ -121,28 +166,56 @@ impl CapacitySearch {
 
     /// The rate to try next; `None` when the search is over.
     pub fn next_rate(&self) -> Option<f64> {
-        let tallies = self.tallies();
-        let (Some((lowest, _)), Some((highest, _))) = (tallies.first(), tallies.last()) else {
-            return Some(self.start);
-        };
-        if self.attempts.len() >= MAX_ATTEMPTS || undecided_rate(&tallies).is_some() {
+        if self.attempts.len() >= MAX_ATTEMPTS || self.undecided_rate().is_some() {
             return None;
         }
+        let Some(last) = self.confirmations().last() else {
+            return self.next_short_rate().or_else(|| Some(Bracket::new(&self.tallies()).passed?.0));
+        };
+        match last.outcome {
+            RateOutcome::Passed => None,
+            RateOutcome::Undecided(_) => Some(last.rate),
+            RateOutcome::Failed(_) if self.failed_confirmations().count() >= MAX_FAILED_CONFIRMATIONS => None,
+            // If a request costs more with each one before it, the load grows with the square of the rate.
+            RateOutcome::Failed(_) => {
+                let share = (STEP_DOWN.1 * self.last_share.sqrt()).clamp(STEP_DOWN.0, STEP_DOWN.1);
+                Some(round_to_three_digits(last.rate * share))
+            }
+        }
+    }
+
+    fn next_short_rate(&self) -> Option<f64> {
+        let tallies = self.tallies();
+        let (Some((lowest, _)), Some((highest, of_highest))) = (tallies.first(), tallies.last()) else {
+            return Some(self.start);
+        };
         if let Some((undecided, _)) = tallies.iter().find(|(_, tally)| tally.passed + tally.failed == 0) {
             return Some(*undecided);
         }
         let bracket = Bracket::new(&tallies);
         match (bracket.passed, bracket.failed) {
-            (passed, None) if *highest >= self.max_rate => {
-                passed.filter(|(_, tally)| tally.passed < REPEATS).map(|(rate, _)| rate)
+            (Some(_), None) if *highest >= self.max_rate => None,
+            (Some(_), None) => {
+                let factor = if of_highest.failed > 0 { STEP_ABOVE_MIXED } else { 2.0 };
+                Some(round_to_three_digits(highest * factor).min(self.max_rate))
             }
-            (_, None) => Some(round_to_three_digits(highest * 2.0).min(self.max_rate)),
             // Overloaded runs are slow, so the search descends in larger steps.
-            (None, Some(_)) => Some(round_to_three_digits(lowest / 4.0)).filter(|rate| *rate >= 1.0),
-            (Some(passed), Some(failed)) => {
-                bracket.bisect(passed.0, failed.0).or_else(|| end_to_repeat(passed, failed))
+            (None, _) => Some(round_to_three_digits(lowest / 4.0)).filter(|rate| *rate >= (self.start / 20.0).min(1.0)),
+            (Some(_), Some(_)) if !bracket.mixed.is_empty() => None,
+            (Some((passed, _)), Some((failed, tally))) => {
+                bisect(passed, failed).or((tally.failed < FAILURES).then_some(failed))
             }
         }
+    }
+
+    fn failed_confirmations(&self) -> impl Iterator<Item = f64> {
+        self.confirmations().iter().filter(|it| matches!(it.outcome, RateOutcome::Failed(_))).map(|it| it.rate)
+    }
+
+    /// The rate that has been undecided too often.
+    fn undecided_rate(&self) -> Option<f64> {
+        let too_often = self.tallies().into_iter().find(|(_, tally)| tally.undecided >= MAX_UNDECIDED_RUNS);
+        too_often.map(|(rate, _)| rate).or(self.attempts.last().filter(|_| self.has_given_up).map(|it| it.rate))
     }
 
     /// The result so far.
@@ -152,15 +225,18 @@ impl CapacitySearch {
         let failed = bracket.failed.map(|(rate, _)| rate);
         let reason_at = |rate: f64| {
             self.attempts.iter().filter(|attempt| attempt.rate == rate).find_map(|attempt| match &attempt.outcome {
-                RateOutcome::Failed(reason) | RateOutcome::Undecided(reason) => Some(reason.clone()),
-                RateOutcome::Passed => None,
+                RateOutcome::Failed(reason) => Some(reason.clone()),
+                _ => None,
             })
         };
+        // Once a long run has failed, short ones prove nothing.
+        let confirmed = self.confirmations().last().filter(|it| it.outcome == RateOutcome::Passed).map(|it| it.rate);
+        let unconfirmed = bracket.passed.filter(|_| self.failed_confirmations().next().is_none());
         Capacity {
-            passed: bracket.passed.map(|(rate, _)| rate),
+            passed: confirmed.or(unconfirmed.map(|(rate, _)| rate)),
             failed,
             failed_by: failed.and_then(reason_at),
-            undecided: undecided_rate(&tallies).and_then(|rate| Some((rate, self.undecided_reason(rate)?))),
+            undecided: self.undecided_rate().and_then(|rate| Some((rate, self.undecided_reason(rate)?))),
             saturated: self.attempts.iter().map(|attempt| attempt.achieved).fold(0.0, f64::max),
             knee: knee(&self.attempts),
         }
@@ -177,10 +253,11 @@ impl CapacitySearch {
     fn tallies(&self) -> Vec<(f64, RateTally)> {
         // Positive floats are ordered like their bits.
         let mut tallies: BTreeMap<u64, RateTally> = BTreeMap::new();
+        let did_not_last = self.failed_confirmations().fold(f64::INFINITY, f64::min);
         for attempt in &self.attempts {
             let tally = tallies.entry(attempt.rate.to_bits()).or_default();
             match attempt.outcome {
-                RateOutcome::Passed => tally.passed += 1,
+                RateOutcome::Passed => tally.passed += u32::from(attempt.rate < did_not_last),
                 RateOutcome::Failed(_) => tally.failed += 1,
                 RateOutcome::Undecided(_) => tally.undecided += 1,
             }
@@ -199,30 +276,11 @@ impl Bracket {
         let mixed = between.filter(|(_, tally)| tally.passed > 0 && tally.failed > 0);
         Bracket { passed: passed.copied(), failed, mixed: mixed.map(|(rate, _)| *rate).collect() }
     }
-
-    /// The geometric middle of the widest gap, if the bracket is too wide and the gap divisible.
-    fn bisect(&self, passed: f64, failed: f64) -> Option<f64> {
-        if failed <= passed * (1.0 + WIDTH) {
-            return None;
-        }
-        let rates: Vec<f64> = [passed].into_iter().chain(self.mixed.iter().copied()).chain([failed]).collect();
-        let gaps = rates.windows(2).map(|pair| (pair[1] / pair[0], round_to_three_digits((pair[0] * pair[1]).sqrt())));
-        let (gap, middle) = gaps.max_by(|a, b| a.0.total_cmp(&b.0))?;
-        (gap > MIN_GAP && !rates.contains(&middle)).then_some(middle)
-    }
 }
 
-/// An end of the bracket that needs another repeat.
-fn end_to_repeat(passed: (f64, RateTally), failed: (f64, RateTally)) -> Option<f64> {
-    if failed.1.failed < REPEATS {
-        return Some(failed.0);
-    }
-    (passed.1.passed < REPEATS).then_some(passed.0)
-}
-
-/// The rate that has been undecided too often.
-fn undecided_rate(tallies: &[(f64, RateTally)]) -> Option<f64> {
-    tallies.iter().find(|(_, tally)| tally.undecided >= MAX_UNDECIDED_RUNS).map(|(rate, _)| *rate)
+/// The geometric middle, if the bracket is too wide.
+fn bisect(passed: f64, failed: f64) -> Option<f64> {
+    (failed > passed * (1.0 + WIDTH)).then(|| round_to_three_digits((passed * failed).sqrt()))
 }
 
 /// Three significant digits are readable, and finer than any bracket.
@@ -303,9 +361,10 @@ mod tests {
     }
 
     #[test]
-    fn it_doubles_then_halves_the_bracket_then_tries_both_sides_again() {
+    fn it_doubles_then_halves_the_bracket_then_confirms_its_lower_end() {
         let search = MadeUp::new(750.0).search(100.0);
-        assert_eq!(rates(&search), [100.0, 200.0, 400.0, 800.0, 566.0, 673.0, 734.0, 800.0, 800.0, 734.0, 734.0]);
+        assert_eq!(rates(&search), [100.0, 200.0, 400.0, 800.0, 566.0, 673.0, 734.0, 800.0, 734.0]);
+        assert_eq!(search.confirmations(), &search.attempts()[8..]);
         let found = search.found();
         assert_eq!((found.passed, found.failed, found.saturated), (Some(734.0), Some(800.0), 750.0));
         assert_eq!((found.failed_by.as_deref(), found.undecided), (Some("p99"), None));
@@ -320,32 +379,52 @@ mod tests {
     }
 
     #[test]
-    fn the_limit_lies_in_the_bracket_in_19_of_20_searches_with_noise() {
-        let (mut held, mut narrow, mut tries) = (0, 0, 0);
+    fn with_noise_19_of_20_results_are_just_below_the_limit() {
+        let (mut above, mut far_below, mut tries) = (0, 0, 0);
         for seed in 0..1000 {
             let mut rng = Seed(seed).rng();
             let limit = 10f64.powf(2.0 + 3.0 * rng.unit());
             let search = MadeUp { limit, noise: 0.02, stolen: 0.03, rng }.search(100.0);
-            let found = search.found();
-            let (passed, failed) = (found.passed.unwrap_or(0.0), found.failed.unwrap_or(f64::INFINITY));
-            held += u32::from(passed <= limit && limit <= failed);
-            narrow += u32::from(failed <= passed * (1.0 + WIDTH));
+            let passed = search.found().passed.unwrap_or(0.0);
+            above += u32::from(passed > limit * 1.02);
+            far_below += u32::from(passed < limit / 1.5);
             tries += search.attempts().len();
         }
-        assert!(held >= 950, "{held} of 1000");
-        assert!(narrow >= 950, "{narrow} of 1000 at most 10 % wide");
-        assert!(tries < 20_000, "{tries} runs for 1000 searches");
+        assert!(above + far_below <= 50, "{above} of 1000 too high, {far_below} too low");
+        assert!(tries < 15_000, "{tries} runs for 1000 searches");
     }
 
     #[test]
-    fn a_side_that_does_not_repeat_widens_the_bracket() {
-        let mut search = MadeUp::new(750.0).search(100.0);
-        search.attempts.truncate(7);
-        // The upper side now passes: it is none, and what lies above is open again.
-        search.record(RateAttempt { outcome: RateOutcome::Passed, ..MadeUp::new(750.0).run(800.0) });
+    fn a_rate_that_passes_and_fails_is_a_range_and_ends_the_bisection() {
+        let mut server = MadeUp::new(750.0);
+        let mut search = CapacitySearch::new(100.0);
+        [100.0, 200.0, 400.0, 800.0, 566.0, 673.0, 734.0].into_iter().for_each(|rate| search.record(server.run(rate)));
+        search.record(RateAttempt { outcome: RateOutcome::Passed, ..server.run(800.0) });
+        let search = server.finish(search);
+        assert_eq!(rates(&search)[8..], [1000.0, 734.0]);
         let found = search.found();
-        assert_eq!((found.passed, found.failed), (Some(734.0), None));
-        assert_eq!(search.next_rate(), Some(1600.0));
+        assert_eq!(
+            (found.passed, search.mixed_rates(), found.failed),
+            (Some(734.0), Some((800.0, 800.0)), Some(1000.0))
+        );
+    }
+
+    #[test]
+    fn a_rate_that_does_not_last_is_no_capacity() {
+        let search_with = |lasting: f64| {
+            let mut search = CapacitySearch::new(100.0);
+            while let Some(rate) = search.next_rate() {
+                search.record(MadeUp::new(if search.is_confirming() { lasting } else { 750.0 }).run(rate));
+            }
+            search
+        };
+        let search = search_with(550.0);
+        assert_eq!(rates(&search)[8..], [734.0, 624.0, 530.0]);
+        assert_eq!(
+            (search.found().passed, search.found().failed, search.mixed_rates()),
+            (Some(530.0), Some(624.0), None)
+        );
+        assert_eq!(search_with(10.0).found().passed, None);
     }
 
     #[test]
@@ -384,8 +463,8 @@ mod tests {
     #[test]
     fn no_rate_is_above_the_maximum() {
         let tried = |start, max| rates(&MadeUp::new(750.0).finish(CapacitySearch::new(start).up_to(max)));
-        assert_eq!(tried(100.0, 300.0), [100.0, 200.0, 300.0, 300.0, 300.0]);
-        assert_eq!(tried(500.0, 300.0), [300.0; 3]);
-        assert_eq!(tried(700.0, 760.0), [700.0, 760.0, 760.0, 760.0, 700.0, 700.0]);
+        assert_eq!(tried(100.0, 300.0), [100.0, 200.0, 300.0, 300.0]);
+        assert_eq!(tried(500.0, 300.0), [300.0; 2]);
+        assert_eq!(tried(700.0, 760.0), [700.0, 760.0, 760.0, 700.0]);
     }
 }

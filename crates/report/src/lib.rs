@@ -30,6 +30,7 @@ mod load_tables;
 mod measured;
 mod node_metric;
 mod openmetrics;
+mod over_time;
 mod results;
 mod review;
 mod sequence;
@@ -57,6 +58,7 @@ pub use json::ParseError;
 pub use lcov::LineCoverage;
 pub use node_metric::NodeMetric;
 pub use openmetrics::MetricsText;
+pub use over_time::{LoadOverTime, ObjectiveOverTime, ObjectiveUnit, StepOverTime};
 pub use results::{
     Anomaly, Check, Command, ErrorCount, FORMAT, Fact, Fault, Function, Gap, LatencyUs, Leader, Message, Micros,
     NodeResources, Objective, ObjectiveStatus, Operations, Problem, Rate, Recovery, RecoveryState, Resources,

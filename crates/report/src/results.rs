@@ -135,6 +135,9 @@ pub struct RunResults {
     pub leaders: Vec<Leader>,
     /// The load phase over time.
     pub series: Series,
+    /// Its users, steps and objectives over time; absent in virtual time.
+    #[serde(skip_serializing_if = "crate::LoadOverTime::is_empty")]
+    pub over_time: crate::LoadOverTime,
     /// The resource usage of the load phase; `null` when that was not measured.
     pub resources: Option<Resources>,
     /// The bottleneck, and where the time goes.
@@ -206,6 +209,18 @@ impl RunResults {
         })
     }
 
+    /// The numbers of operations by outcome, each with its name. A load's users think of timeouts and errors.
+    pub(crate) fn outcome_counts(&self) -> [(&'static str, u64); 3] {
+        let Operations { ok, fail, info, .. } = self.operations;
+        // The load of a URL has no run folder.
+        if self.steps.is_empty() && !self.folder.is_empty() {
+            return [("ok", ok), ("fail", fail), ("info", info)];
+        }
+        let is_timeout = |error: &&ErrorCount| ["timeout", "never-sent"].contains(&error.kind.as_str());
+        let timeouts = self.errors.iter().filter(is_timeout).fold(0, |sum, error| error.count.saturating_add(sum));
+        [("ok", ok), ("failed", fail.saturating_add(info).saturating_sub(timeouts)), ("timed out", timeouts)]
+    }
+
     /// Leaves out the objectives that only repeat the verdict of a check.
     pub(crate) fn objectives_without_checks(&self) -> impl Iterator<Item = &Objective> {
         self.objectives.iter().filter(|objective| self.checks.iter().all(|check| check.model != objective.name))
@@ -265,6 +280,7 @@ impl Default for RunResults {
             errors: Vec::new(),
             leaders: Vec::new(),
             series: Series::default(),
+            over_time: crate::LoadOverTime::default(),
             resources: None,
             diagnosis: crate::Diagnosis::default(),
             fault_phases: Vec::new(),

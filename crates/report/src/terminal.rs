@@ -161,10 +161,10 @@ fn metrics(page: &mut Page, results: &RunResults) {
 
 fn operations(results: &RunResults) -> String {
     let operations = &results.operations;
-    let [all, ok, fail, info] = [operations.total(), operations.ok, operations.fail, operations.info].map(show_count);
+    let outcomes = results.outcome_counts().map(|(name, count)| format!("{} {name}", show_count(count)));
     let checked = results.checks.iter().map(|check| check.operations).max().unwrap_or(0);
     let phase = if checked > 0 && checked != operations.total() { " in the load phase" } else { "" };
-    format!("{all}{phase}: {ok} ok, {fail} fail, {info} info")
+    format!("{}{phase}: {}", show_count(operations.total()), outcomes.join(", "))
 }
 
 fn percentiles(latency: &LatencyUs) -> String {

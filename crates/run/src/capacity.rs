@@ -1,6 +1,8 @@
 //! Runs a plan at one rate after another to find its capacity (`assize capacity`), and decides
 //! whether the system sustained each rate.
 
+mod visits;
+
 use std::time::Duration;
 
 use measure::Objective;
@@ -10,12 +12,16 @@ use runner::TOO_FEW_CLIENTS;
 use workload::scenario::Sessions;
 use workload::{Profile, Shape, Spacing};
 
+pub use self::visits::{RefusedStep, VisitLoad};
 #[doc(hidden)]
 pub use crate::compat::capacity_aliases::*;
 use crate::{PlanText, RunError, RunPlan, RunSeries};
 
 /// The first rate, if the plan has no constant rate.
 const DEFAULT_START_RATE: f64 = 100.0;
+
+/// The run that confirms a rate is so many times as long as the others.
+const CONFIRMATION_FACTOR: u32 = 4;
 
 /// The objectives of a plan that has none for latency.
 const DEFAULT_OBJECTIVES: [(&str, &str); 2] = [("objectives.p99", "100ms"), ("objectives.error_share", "1%")];
@@ -27,6 +33,12 @@ pub struct CapacityPlan {
     profile: &'static str,
     graceful_stop: Duration,
     longer_visit: Option<Duration>,
+    /// How long a rate is measured.
+    length: Duration,
+    /// Set if the plan was made from a recording.
+    visit: Option<VisitLoad>,
+    /// Whether the steps of each scenario come in one order, so that its users can be counted.
+    counts_users: bool,
     /// The first rate.
     pub start_rate: f64,
     /// No higher rate is tried.
@@ -45,7 +57,6 @@ impl CapacityPlan {
         length: Duration,
         extra_override: Option<(&str, &str)>,
     ) -> Result<CapacityPlan, RunError> {
-        let micros = |length: Duration| format!("{}us", length.as_micros());
         // Remove the faults first: they may not fit a shorter run or another number of nodes.
         let mut plan =
             plan.with([("faults", "{}"), ("admin", "{}"), ("phases.load", &micros(length))]).with(extra_override);
@@ -57,6 +68,7 @@ impl CapacityPlan {
             plan = plan.with([(*phase, micros(visit).as_str())]);
         }
         let (profile, rate) = arrival_profile(&parsed)?;
+        let is_linear = |it: &Sessions| !(0..parsed.generator.steps().len()).any(|step| it.marks_iterations(step));
         let has_default_objectives = !parsed.objectives.iter().any(|it| matches!(it, Objective::Latency(..)));
         let limits_errors = parsed.objectives.iter().any(|it| matches!(it, Objective::ErrorShare(_)));
         let missing = match (has_default_objectives, limits_errors) {
@@ -75,6 +87,9 @@ impl CapacityPlan {
             profile,
             graceful_stop: parsed.shape.graceful_stop,
             longer_visit: phases.iter().any(|(_, length)| *length < visit).then_some(visit),
+            length: parsed.phases.load.max(visit),
+            visit: None,
+            counts_users: parsed.generator.sessions().is_some_and(is_linear),
             start_rate,
             max_rate: f64::INFINITY,
             objectives,
@@ -95,16 +110,57 @@ impl CapacityPlan {
     ) -> (CapacitySearch, Result<(), RunError>) {
         let mut search = CapacitySearch::new(self.start_rate).up_to(self.max_rate);
         while let Some(rate) = search.next_rate() {
-            let load = self.load_section(rate);
-            let results = match series.run(&self.plan.with([("load", load.as_str())]), search.attempts().len() as u64) {
+            let length = self.length_of_run(rate, search.is_confirming());
+            let results = match series.run(&self.plan_at(rate, &search), search.attempts().len() as u64) {
                 Ok(results) => results,
                 Err(error) => return (search, Err(error)),
             };
-            let attempt = evaluate(rate, &self.objectives, &results);
+            let mut attempt = evaluate(rate, &self.objectives, &results);
+            let unsteady = visits::unsteady(&results, self.visit.is_some()).filter(|_| self.counts_users);
+            if let Some(reason) = unsteady.filter(|_| attempt.outcome == RateOutcome::Passed) {
+                let is_excused = results.outside_work.is_some();
+                attempt.outcome = if is_excused { RateOutcome::Undecided(reason) } else { RateOutcome::Failed(reason) };
+            }
+            if let Some(step) = self.refused_step(&results) {
+                attempt.outcome = RateOutcome::Undecided(step.to_string());
+                search.give_up();
+            }
             on_run(&attempt, &results);
-            search.tell(attempt);
+            search.record_part(attempt, results.load_seconds / length.as_secs_f64());
         }
         (search, Ok(()))
+    }
+
+    /// Lets the users, the warm-up and the lengths of the runs follow from a recorded visit.
+    pub fn follow(&mut self, visit: VisitLoad) {
+        self.visit = Some(visit);
+    }
+
+    /// The step of a recorded visit that the application has begun to refuse, although it answers in time.
+    pub fn refused_step(&self, results: &RunResults) -> Option<RefusedStep> {
+        RefusedStep::find(results, &self.objectives).filter(|_| self.visit.is_some())
+    }
+
+    fn length_of_run(&self, rate: f64, is_confirmation: bool) -> Duration {
+        match (&self.visit, is_confirmation) {
+            (Some(visit), true) => visit.confirmation(),
+            (Some(visit), false) => visit.length(rate),
+            (None, true) => self.length * CONFIRMATION_FACTOR,
+            (None, false) => self.length,
+        }
+    }
+
+    fn plan_at(&self, rate: f64, search: &CapacitySearch) -> PlanText {
+        let length = micros(self.length_of_run(rate, search.is_confirming()));
+        let mut set = vec![("load".into(), self.load_section(rate)), ("phases.load".into(), length)];
+        if let Some(visit) = &self.visit {
+            set.extend(visit.settings(rate));
+            // A long run that cannot pass any more would only cost time.
+            if search.is_confirming() && self.wanted_rate().is_none() {
+                set.push(("objectives.stop_early".into(), "true".into()));
+            }
+        }
+        self.plan.with(set)
     }
 
     /// What replaces the plan's `[load]`.
@@ -135,6 +191,10 @@ impl CapacityPlan {
             _ => ObjectiveStatus::Missed,
         }
     }
+}
+
+fn micros(length: Duration) -> String {
+    format!("{}us", length.as_micros())
 }
 
 /// The name of the plan's arrival profile, and its rate if that is constant.

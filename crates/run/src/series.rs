@@ -49,7 +49,8 @@ impl<'a> RunSeries<'a> {
         RunSeries { first_seed, runs, stop }
     }
 
-    pub(crate) fn run(self, plan: &PlanText, nth: u64) -> Result<RunResults, RunError> {
+    /// Runs a plan with the seed of the run at this index.
+    pub fn run(self, plan: &PlanText, nth: u64) -> Result<RunResults, RunError> {
         let plan = plan.read(self.first_seed.wrapping_add(nth))?;
         crate::execute(RunRequest::new(plan, self.runs, self.stop), &mut |_| {})
     }

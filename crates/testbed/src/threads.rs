@@ -1,6 +1,6 @@
 //! Samples what the threads of each node do. It needs no privilege, also for containers.
 
-mod cpu_limit;
+mod control_group;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -8,7 +8,10 @@ use std::time::Instant;
 
 use base::NodeId;
 use diagnosis::NodeSample;
+use rustix::process::Pid;
+use rustix::thread::sched_getaffinity;
 
+use self::control_group::ControlGroups;
 use crate::cpu_account::CpuAccount;
 use crate::process::{self, Process};
 
@@ -26,6 +29,8 @@ struct SampledNode {
     sampled_at: Option<Instant>,
     /// The process and the id of each thread that was runnable or blocked.
     awake: BTreeSet<(u32, u32)>,
+    /// Those of one of its processes, with the id of that.
+    groups: Option<(u32, ControlGroups)>,
 }
 
 impl ThreadSampler {
@@ -59,18 +64,28 @@ impl SampledNode {
         let cpu_before = self.account.cpu();
         let wait_before = self.account.wait();
         self.account.update(processes);
+        // A command may move its child into a group of its own, so a descendant is preferred.
+        if self.groups.as_ref().is_none_or(|(pid, _)| processes.iter().all(|it| it.pid != *pid)) {
+            let pid = processes.last()?.pid;
+            self.groups = Some((pid, ControlGroups::of_process(pid)));
+        }
         let mut sample = NodeSample::default();
         sample.seconds = self.sampled_at.replace(Instant::now())?.elapsed().as_secs_f64();
         sample.cpu = (self.account.cpu() - cpu_before).as_secs_f64();
         sample.processor_wait = (self.account.wait() - wait_before).as_secs_f64();
 
+        let groups = &mut self.groups.as_mut()?.1;
+        sample.group = groups.take_counters();
         let active = self.account.active_processes();
-        let threads = active.iter().flat_map(|process| &process.threads);
-        sample.busiest_thread = threads.map(|(_, time)| time.as_secs_f64()).fold(0.0, f64::max);
+        let threads = active.iter().flat_map(|process| process.threads.iter().map(|(id, time)| (*time, *id)));
+        if let Some((time, thread)) = threads.max() {
+            sample.busiest_thread = time.as_secs_f64();
+            sample.thread = name(thread);
+        }
         if let Some(busiest) = active.iter().max_by_key(|process| process.cpu) {
             sample.busiest_process = busiest.cpu.as_secs_f64();
             sample.program = program(busiest.pid);
-            sample.cpu_limit = cpu_limit::of_process(busiest.pid);
+            sample.cpu_limit = allowed_processors(busiest.pid).into_iter().chain(groups.processors()).reduce(f64::min);
         }
 
         // A thread that slept and has not run since is still asleep.
@@ -86,9 +101,18 @@ impl SampledNode {
     }
 }
 
+fn allowed_processors(pid: u32) -> Option<f64> {
+    Some(sched_getaffinity(Some(Pid::from_raw(pid as i32)?)).ok()?.count().into())
+}
+
+/// Of a process or a thread.
+fn name(id: u32) -> String {
+    fs::read_to_string(format!("/proc/{id}/comm")).unwrap_or_default().trim().into()
+}
+
 fn program(pid: u32) -> String {
-    let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
+    let name = name(pid);
     // Only its owner may read this link.
-    let executable = fs::read_link(format!("/proc/{pid}/exe")).unwrap_or_else(|_| name.trim().into());
-    format!("{}/{}", name.trim(), executable.file_name().unwrap_or_default().to_string_lossy())
+    let executable = fs::read_link(format!("/proc/{pid}/exe")).unwrap_or_else(|_| name.clone().into());
+    format!("{name}/{}", executable.file_name().unwrap_or_default().to_string_lossy())
 }

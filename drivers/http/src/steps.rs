@@ -14,6 +14,7 @@
 //! | `until`, `try` | the check of a poll; the number of this try and of the last. A try that is to be repeated has the result 0 |
 //! | `take` | what to take, by name: `["json", pointer]`, `["header", name]`, `["cookie", name]`, `["text", before, after]`, `["regex", pattern]`, `["css", selector, attribute]`, each perhaps with a map of options |
 //! | `take_on_error` | after an unexpected status, the answer has the values under `result`, and is recorded as the error's text |
+//! | `wrong_is_error` | a failed check counts like an unexpected status |
 //! | `events`, `heartbeat` | the response is a stream: see `stream`; the messages that keep a WebSocket open |
 //! | `random` | the number that chooses a random match |
 //! | `nonempty` | the names in `take` for which `null` or an empty text will not do |
@@ -207,7 +208,12 @@ impl StepExchange {
             _ => (self.events.as_ref().and_then(|events| stream::mismatch(step, events, &response, &redactor)))
                 .or_else(|| response.first_mismatch(step, &taken, &redactor)),
         };
-        success(&taken, mismatch.as_deref(), &redactor)
+        match mismatch {
+            Some(why) if step.get("wrong_is_error").is_some() => {
+                failure(invocation, ErrorKind::Unexpected, &format!("got another answer: {why}"))
+            }
+            _ => success(&taken, mismatch.as_deref(), &redactor),
+        }
     }
 }
 

@@ -58,6 +58,12 @@ pub(crate) const COMPOSE: Section = Section {
             "clients use ports published on 127.0.0.1, even if they can reach the containers' own addresses",
         ),
         field(
+            "offline",
+            "`true` or `false`",
+            "`false`",
+            "the services reach only each other, [and nothing outside](performance.md#from-a-recording)",
+        ),
+        field(
             "foreign_ports",
             "list of numbers",
             "none",

@@ -41,6 +41,8 @@ pub struct ComposeSystem {
     pub ports: BTreeMap<String, u16>,
     /// Whether clients use published ports even if they can reach the containers directly.
     pub publish: bool,
+    /// Whether the services have no route out.
+    pub is_offline: bool,
     /// Whether restart policies apply as they are written, also once the nodes are ready.
     pub keeps_restart_policy: bool,
     /// The archives in which virtual time looks for images before it asks the engine.
@@ -120,6 +122,7 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
     info.settle = system.or_declared(COMPOSE.fields, "settle");
     let (publish, init) = (system.or_declared::<bool>(COMPOSE.fields, "publish"), system.unexpanded().get("init"));
     let keeps_restart_policy = system.get_or_declared(COMPOSE.fields, "keep_restart_policy");
+    let is_offline = system.get_or_declared(COMPOSE.fields, "offline");
     let after_start = system.unexpanded().get("after_start");
     let image_archives = system.get("images").unwrap_or_default();
     let ready_ports = read_service_ports(system, "ready_ports", project.as_ref());
@@ -140,6 +143,7 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
         selection,
         ports,
         publish,
+        is_offline,
         keeps_restart_policy,
         image_archives,
         probes,

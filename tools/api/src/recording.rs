@@ -11,7 +11,7 @@
 
 pub(crate) mod browsers;
 pub(crate) mod correlation;
-mod har_file;
+pub(crate) mod har_file;
 pub(crate) mod mismatch;
 pub(crate) mod origins;
 pub(crate) mod polling;

@@ -34,7 +34,7 @@ mod testing;
 mod thread_order;
 mod trial;
 
-pub use api_workload::{RecordedOrigin, recorded_origin, recorded_origins};
+pub use api_workload::{RecordedOrigin, recorded_origin, recorded_origins, recorded_start, recorded_visit};
 pub use cause::find_cause;
 pub use reporting::failure::Failure;
 pub use reporting::summary::ExploreSummary;

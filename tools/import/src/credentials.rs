@@ -69,19 +69,20 @@ fn is_key(value: &str) -> bool {
 }
 
 /// The variables of a plan.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Credentials {
     pub variables: Vec<EnvVariable>,
     secrets: Secrets,
 }
 
 /// An environment variable, and the first field of the input that it stands for.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct EnvVariable {
     pub name: String,
     pub field: String,
     pub line: usize,
-    value: String,
+    /// Empty if the input lacks it.
+    pub value: String,
 }
 
 impl Credentials {

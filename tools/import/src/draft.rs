@@ -10,7 +10,7 @@ use crate::request::{HttpRequest, Pairs, header_lines, unpack_calls};
 use crate::toml::{Edit, Settings, Value, key};
 
 /// The sections of a plan.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Draft {
     /// The endpoint. Without one, it is the origin with the most requests.
     pub main_origin: Option<String>,
@@ -76,7 +76,8 @@ impl Draft {
         self.notes.0.iter_mut().for_each(|note| note.lines.dedup());
     }
 
-    pub(crate) fn finish(mut self, file_name: &str) -> ImportedPlan {
+    /// Takes the credentials out of the requests, and shares their headers. Returns their origins and their number.
+    fn prepare_requests(&mut self) -> (Vec<String>, usize) {
         let mut requests: Vec<_> = self.setup.iter_mut().chain(&mut self.scenarios).flat_map(Step::requests).collect();
         for request in &mut requests {
             request.remove_implied_headers();
@@ -95,6 +96,26 @@ impl Draft {
             scenario.settings.0.append(&mut shared.0);
             ["redirects", "cookies"].into_iter().for_each(|name| share_setting(scenario, name));
         }
+        (origins, count)
+    }
+
+    /// Only `[workload]`, and the values of its credentials by their names. The plan has those from the data `data`.
+    pub(crate) fn finish_workload(mut self, data: &str) -> (String, Pairs) {
+        let (origins, _) = self.prepare_requests();
+        let known = self.credentials.variables.iter().filter(|it| !it.value.is_empty());
+        let values = Pairs::from_iter(known.map(|it| (it.name.clone(), it.value.clone())));
+        let from_data = |text: String, (name, _): &(String, String)| {
+            text.replace(&format!("{{env.{name}}}"), &format!("{{{data}.{name}}}"))
+        };
+        let edit = |text: &str| values.iter().fold(self.final_text(text), from_data);
+        let main_origin = origins.first().map_or("", String::as_str);
+        let mut writer = PlanWriter { out: String::new(), main_origin, edit: &edit };
+        self.write_workload(&mut writer, &[]);
+        (writer.out, values.clone())
+    }
+
+    pub(crate) fn finish(mut self, file_name: &str) -> ImportedPlan {
+        let (origins, count) = self.prepare_requests();
         let redact = |text: &str| self.credentials.redact(text);
         let stem = file_name.rsplit_once('.').map_or(file_name, |(stem, _)| stem);
         let sections = self.sections(stem, &origins, &|text| self.final_text(text));
@@ -147,6 +168,11 @@ impl Draft {
         writer.section("load", &self.load);
         writer.section("phases", &self.phases);
         writer.section("objectives", &self.objectives);
+        self.write_workload(&mut writer, hosts);
+        writer.out
+    }
+
+    fn write_workload(&self, writer: &mut PlanWriter<'_>, hosts: &[String]) {
         let mut workload = Settings::of("kind", "scenario");
         if !hosts.is_empty() {
             workload.set("hosts", Value::list(hosts.iter().cloned()));
@@ -155,7 +181,7 @@ impl Draft {
         writer.section("workload", &workload);
         if !self.other_origins.is_empty() {
             let mut hosts = String::new();
-            Settings::of("hosts", Value::list(self.other_origins.iter().cloned())).write(&mut hosts, edit);
+            Settings::of("hosts", Value::list(self.other_origins.iter().cloned())).write(&mut hosts, writer.edit);
             hosts.lines().for_each(|line| _ = writeln!(writer.out, "# {line}"));
         }
         self.data.iter().for_each(|(name, data)| writer.section(&format!("workload.data.{}", key(name)), data));
@@ -165,7 +191,6 @@ impl Draft {
             writer.step("workload.scenario", scenario, &mut names);
             writer.steps("workload.scenario.step", &scenario.steps, &mut BTreeMap::new());
         }
-        writer.out
     }
 }
 

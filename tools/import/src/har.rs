@@ -6,7 +6,7 @@
 //! - `entry`: the requests and responses. `multipart`: their uploads. `cookies`: where the jar would differ.
 //! - `correlate`: takes tokens and ids from earlier responses. `body`, `page` and `headers`: find
 //!   them there. `shape`: tells them from other values. `leftover`: lists those that were not taken.
-//! - `recording`: the same entries as they are, for a replay.
+//! - `recording`: the same entries as they are, for a replay. `visit`: the steps for a load of new users.
 
 use std::collections::BTreeSet;
 
@@ -20,12 +20,14 @@ mod body;
 mod cookies;
 mod correlate;
 mod entry;
+mod graphql;
 mod headers;
 mod leftover;
 pub(crate) mod multipart;
 mod page;
 pub(crate) mod recording;
 mod shape;
+pub(crate) mod visit;
 
 use cookies::{OwnCookies, SimulatedJar};
 use correlate::Correlator;
@@ -39,7 +41,19 @@ const MAX_THINK_S: u64 = 30;
 type Chain = Vec<Entry>;
 
 pub(crate) fn read(text: &str, options: &ImportOptions) -> Result<Draft, ImportError> {
-    let mut entries = entry::entries(text, &mut |_| None)?;
+    let (mut draft, chains, steps) = translate(text, options, &mut |_| None)?;
+    draft.set_single_user(steps);
+    draft.phases.set("load", Value::duration((2 * pauses_ms(&chains).sum::<u64>()).max(1).next_multiple_of(60_000)));
+    Ok(draft)
+}
+
+/// A draft without a scenario, and the steps for one, each with its chain.
+fn translate(
+    text: &str,
+    options: &ImportOptions,
+    attachment: entry::ReadAttachment<'_>,
+) -> Result<(Draft, Vec<Chain>, Vec<Step>), ImportError> {
+    let mut entries = entry::entries(text, attachment)?;
     let origins = origins(&entries, options)?;
     let mut draft = Draft { main_origin: origins.first().cloned(), ..Draft::default() };
     draft.counts_entries = entry::counts_entries(text);
@@ -69,9 +83,7 @@ pub(crate) fn read(text: &str, options: &ImportOptions) -> Result<Draft, ImportE
     }
     draft.reached_origins = chains.iter().flat_map(|chain| &chain[1..]).map(|it| it.request.origin.clone()).collect();
     let steps = steps(&chains, &left_out, jar, &mut draft);
-    draft.set_single_user(steps);
-    draft.phases.set("load", Value::duration((2 * pauses_ms(&chains).sum::<u64>()).max(1).next_multiple_of(60_000)));
-    Ok(draft)
+    Ok((draft, chains, steps))
 }
 
 /// What a service worker passes on is mostly recorded a second time, as its own request.

@@ -3,6 +3,7 @@
 //!
 //! - [`import`]: recognizes the format, and returns the plan with its [`Note`]s.
 //! - [`read_recording`]: the requests of a HAR file as they are.
+//! - [`RecordedVisit`]: the same as a scenario in which each visit is a new user.
 //! - `har`, `curl`, `jmx`: each reads one format into a `draft`, whose steps hold `request`s.
 //! - `credentials`: replaces credentials by `{env.NAME}`. `toml`: writes the settings.
 
@@ -20,6 +21,7 @@ mod tests;
 mod toml;
 
 pub use har::recording::{RecordedExchange, RecordedTraffic, read_recording, read_traffic};
+pub use har::visit::{LearntVisit, RecordedVisit, StepFailure, VisitChanges, VisitRefusal};
 pub use notes::{ImportError, Note, NoteKind};
 
 /// The largest file that is imported. A HAR file holds every response, images too.

@@ -46,7 +46,7 @@ impl fmt::Display for Note {
 }
 
 /// The notes of an import. Equal messages are one note with several lines.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Notes(pub Vec<Note>);
 
 impl Notes {

@@ -42,6 +42,7 @@ mod lost_writes;
 mod mentions;
 mod node_metrics;
 mod outside_work;
+mod over_time;
 mod servers;
 mod service_names;
 mod steps;
@@ -256,6 +257,7 @@ impl StoredRun {
         let mut objectives = self.objectives(&steps, &inputs);
         self.excuse_outside_work(&mut results, &mut objectives, &measured);
         results.diagnosis = self.diagnose(&objectives);
+        results.over_time = self.over_time(&objectives);
         results.objectives = objectives.into_iter().map(|evaluated| evaluated.result.into()).collect();
         results.objectives.extend(self.plan.call_limits.iter().flat_map(|it| it.evaluate(&results.diagnosis.requests)));
         self.add_findings(&mut results, &lost, evidence.findings);

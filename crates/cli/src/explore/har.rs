@@ -8,6 +8,7 @@ use compose_system::{ComposeSystem, PublishedPort};
 use explore::RecordedOrigin;
 use plan::toml_text::{list, string};
 use run::{PlanSource, REGISTRY, RunPlan};
+use runner::folder::rfc3339;
 
 use super::openapi::{self, SearchPlan};
 use crate::exit::{CliResult, Exit, usage};
@@ -22,7 +23,7 @@ pub fn refuse_running_server(target: &str) -> CliResult<()> {
     if openapi::is_url(target) { Err(usage(RUNNING_SERVER)) } else { Ok(()) }
 }
 
-/// With `earlier`, the folder of a search that goes on, the plan has routes only if that one has.
+/// With `earlier`, the folder of a search that goes on, the plan has routes and a date only if that one has.
 pub fn plan(target: &str, files: &[String], earlier: Option<&Path>) -> CliResult<SearchPlan> {
     refuse_running_server(target)?;
     let files: Vec<String> = files.iter().map(|file| full_path(file)).collect::<Result<_, _>>()?;
@@ -40,6 +41,12 @@ pub fn plan(target: &str, files: &[String], earlier: Option<&Path>) -> CliResult
     // The search reports what is wrong with the plan.
     if let Ok(read) = REGISTRY.read_plan_with(&source, &|_| Ok(()), &[]) {
         let earlier_plan = earlier.and_then(|folder| std::fs::read_to_string(folder.join("search.toml")).ok());
+        // A date that the user has typed, such as that of a booking, must still lie ahead.
+        let has_date = |text: &str| REGISTRY.parse_document(&name, text).is_ok_and(|it| it.has("virtual.date"));
+        if !has_date(&text) && earlier_plan.as_deref().is_none_or(has_date) {
+            let start = explore::recorded_start(&recordings[0]);
+            set.extend(start.map(|seconds| ("virtual.date".into(), string(&rfc3339(seconds)))));
+        }
         let routes =
             if earlier_plan.is_none_or(|text| text.contains("routes = ")) { routes(&read, &origins) } else { None };
         let replayed = if routes.is_some() { &origins[..] } else { &origins[..1] };
@@ -52,7 +59,7 @@ pub fn plan(target: &str, files: &[String], earlier: Option<&Path>) -> CliResult
 }
 
 /// A plan's paths begin at its own folder.
-fn full_path(file: &str) -> CliResult<String> {
+pub fn full_path(file: &str) -> CliResult<String> {
     let path = Path::new(file).canonicalize().ok().filter(|path| path.is_file());
     let missing = || Exit::NoInput.error(format!("there is no file `{file}`; `assize run --record` makes a recording"));
     Ok(path.ok_or_else(missing)?.display().to_string())
@@ -97,7 +104,7 @@ fn routes(plan: &RunPlan, origins: &[RecordedOrigin]) -> Option<String> {
 }
 
 /// Our recorder names the service. In other files the port does, unless the host is somebody else's.
-fn published_port(plan: &RunPlan, origin: &RecordedOrigin) -> Option<PublishedPort> {
+pub fn published_port(plan: &RunPlan, origin: &RecordedOrigin) -> Option<PublishedPort> {
     let system = ComposeSystem::from_deployment(&*plan.system.deployment)?;
     let is_meant = |it: &PublishedPort| match origin.service.as_str() {
         "" => it.port == origin.port && (origin.is_local || origin.host.split(':').next() == Some(&it.service)),

@@ -65,7 +65,10 @@ pub fn record(
             har.display()
         );
         match next {
-            AfterRecording::NameSearch => println!("{recorded}\nnext: {}", explore_command(target, har, &options.set)),
+            AfterRecording::NameSearch => {
+                let [explore, capacity] = ["explore", "capacity"].map(|it| next_command(it, target, har, &options.set));
+                println!("{recorded}\nnext: {explore}\n  or: {capacity}");
+            }
             AfterRecording::Search => eprintln!("{recorded}"),
         }
     }
@@ -85,7 +88,7 @@ pub fn record(
         let reason = if words.is_empty() { "the run has ended early" } else { "the command has failed" };
         let mut message = format!("{reason}, so the recording may be incomplete");
         if next == AfterRecording::Search {
-            message += &format!("\nto search it all the same: {}", explore_command(target, har, &options.set));
+            message += &format!("\nto search it all the same: {}", next_command("explore", target, har, &options.set));
         }
         return Err(Exit::Invalid.error(message));
     }
@@ -156,8 +159,8 @@ fn describe(counts: RecordingCounts) -> String {
     format!("{} ({})", counted(counts.requests, "request"), counted(counts.writes, "write"))
 }
 
-fn explore_command(target: &str, har: &Path, set: &[Setting]) -> String {
-    let mut line = format!("assize explore {} --har {}", shell_word(target), shell_word(&har.to_string_lossy()));
+fn next_command(subcommand: &str, target: &str, har: &Path, set: &[Setting]) -> String {
+    let mut line = format!("assize {subcommand} {} --har {}", shell_word(target), shell_word(&har.to_string_lossy()));
     for (key, value) in set {
         line += &format!(" --set {}", shell_word(&format!("{key}={value}")));
     }

@@ -7,6 +7,8 @@ use testkit::http::slow_store;
 
 use crate::bench::Bench;
 
+mod recordings;
+
 /// The server takes 2 ms for each request, so it answers 500 a second at most.
 #[test]
 #[ignore = "one at a time: cargo xtask test"]

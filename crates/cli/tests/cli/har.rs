@@ -207,6 +207,10 @@ fn an_edit_that_is_refused_when_repeated_does_not_go_last() {
         let step = learnt.split("[[step]]").find(|step| step.contains(name)).expect(name);
         step.contains("edit = true")
     };
+    let har = read_json(&bench.path("walk.har"));
+    let day = &har["log"]["entries"][0]["startedDateTime"].as_str().unwrap()[..10];
+    let plan = std::fs::read_to_string(bench.path("runs/explore/latest/search.toml")).unwrap();
+    assert!(plan.contains(&format!("date = \"{day}")), "the clock starts with the recording: {plan}");
     assert!(goes_last("POST /email"), "{learnt}");
     assert!(!goes_last("POST /state"), "{learnt}");
 }

@@ -1,6 +1,6 @@
 //! Says what fills a resource.
 
-use super::Suspect;
+use super::{Suspect, remedies};
 use crate::CLIENTS;
 use crate::summary::{CallSummary, LinkSummary, LoadSummary, largest, ratio};
 use crate::wording::{percent, quoted, show_amount, time};
@@ -17,15 +17,21 @@ const LOGIN: &str = "login";
 pub(super) struct Cause {
     pub call: Option<String>,
     pub sentence: String,
+    /// If it is another than the usual one for the resource.
+    pub remedy: Option<&'static str>,
 }
 
 impl Cause {
     pub fn without_call(sentence: impl Into<String>) -> Cause {
-        Cause { call: None, sentence: sentence.into() }
+        Cause { call: None, sentence: sentence.into(), remedy: None }
     }
 
     pub fn with_call(call: &str, sentence: String) -> Cause {
-        Cause { call: Some(call.into()), sentence }
+        Cause { call: Some(call.into()), sentence, remedy: None }
+    }
+
+    pub fn with_remedy(self, remedy: &'static str) -> Cause {
+        Cause { remedy: Some(remedy), ..self }
     }
 }
 
@@ -54,10 +60,8 @@ pub(super) fn longest_call(load: &LoadSummary, link: &LinkSummary) -> Cause {
     let Some(call) = link.longest_call() else { return unseen() };
     repetition(load, link, call).unwrap_or_else(|| {
         let [name, to] = [&call.name, &link.to].map(|name| quoted(name));
-        Cause::with_call(
-            &call.name,
-            format!("Most time goes to {name}, for which {to} takes {}.", time(call.answered_seconds)),
-        )
+        let sentence = format!("Most time goes to {name}, for which {to} takes {}.", time(call.answered_seconds));
+        Cause { remedy: remedies::of_statement(link, call), ..Cause::with_call(&call.name, sentence) }
     })
 }
 
@@ -84,7 +88,7 @@ pub(super) fn served_call(suspect: &Suspect<'_>) -> Cause {
     }
     let sentence =
         format!("{name} takes {} of its time, {} a call without a queue.", percent(share), time(seconds(call)));
-    Cause::with_call(&call.name, sentence)
+    Cause { remedy: link.and_then(|link| remedies::of_statement(link, call)), ..Cause::with_call(&call.name, sentence) }
 }
 
 /// A call in a loop, or a login for most requests.
@@ -95,7 +99,7 @@ fn repetition(load: &LoadSummary, link: &LinkSummary, call: &CallSummary) -> Opt
     let [name, from, to] = [&call.name, &link.from, &link.to].map(|name| quoted(name));
     if call.name == LOGIN {
         let sentence = format!("{from} logs in to {to} anew {} times a second.", show_amount(call.rate));
-        return Some(Cause::with_call(LOGIN, sentence));
+        return Some(Cause::with_call(LOGIN, sentence).with_remedy(remedies::KEEP_CONNECTIONS));
     }
     let counts = load.requests.iter().filter_map(|request| {
         let count = request.calls.as_ref()?.iter().find(|it| it.name == call.name && !it.is_uncertain)?.count;
@@ -104,7 +108,7 @@ fn repetition(load: &LoadSummary, link: &LinkSummary, call: &CallSummary) -> Opt
     let on_average = (ratio(call.rate, load.clients.answered), "a request, on average".to_string());
     let (count, request) = largest(counts.filter(|it| it.0 >= MIN_REPEATS), |it| it.0).unwrap_or(on_average);
     let sentence = format!("{from} sends {name} to {to} {count:.0} times for {request}.");
-    (count >= MIN_REPEATS).then(|| Cause::with_call(&call.name, sentence))
+    (count >= MIN_REPEATS).then(|| Cause::with_call(&call.name, sentence).with_remedy(remedies::BATCH))
 }
 
 fn unseen() -> Cause {

@@ -1,7 +1,7 @@
 //! Limits on how much a node does at once: its connections, its workers, or something inside it.
 
 use super::causes::{self, Cause, MAIN_SHARE};
-use super::{QUEUEING_FACTOR, Suspect};
+use super::{QUEUEING_FACTOR, Suspect, remedies};
 use crate::summary::{CallSummary, LinkSummary, largest};
 use crate::wording::{counted, percent, quoted, show_amount, time};
 use crate::{Bottleneck, BottleneckKind, CLIENTS};
@@ -34,10 +34,8 @@ pub(super) fn pool(suspect: &Suspect<'_>) -> Option<Bottleneck> {
         Some((call, _)) if is_held_elsewhere(link) => {
             let calls = suspect.outgoing().flat_map(|link| &link.calls);
             let seconds = calls.filter(|it| it.name == *call).map(|it| it.answered_seconds).fold(0.0, f64::max);
-            Cause::with_call(
-                call,
-                format!("It keeps a transaction open during {}, for {}.", quoted(call), time(seconds)),
-            )
+            let sentence = format!("It keeps a transaction open during {}, for {}.", quoted(call), time(seconds));
+            Cause::with_call(call, sentence).with_remedy(remedies::CALL_OUTSIDE_TRANSACTION)
         }
         _ => causes::longest_call(suspect.load, link),
     };
@@ -45,7 +43,8 @@ pub(super) fn pool(suspect: &Suspect<'_>) -> Option<Bottleneck> {
     let mut found = if ceiling.connections == 1.0 {
         let limit =
             format!("Requests wait in {caller} for a lock or a single connection: they use {server} one at a time.");
-        suspect.bottleneck(BottleneckKind::Lock, limit, cause)
+        let remedy = cause.remedy.unwrap_or(remedies::CALL_OUTSIDE_LOCK);
+        suspect.bottleneck(BottleneckKind::Lock, limit, cause.with_remedy(remedy))
     } else {
         let limit = format!(
             "Requests wait in {caller}, which uses at most {} connections to {server} at once.",
@@ -122,7 +121,7 @@ pub(super) fn inside(suspect: &Suspect<'_>) -> Option<Bottleneck> {
         suspect.bottleneck(BottleneckKind::Concurrency, limit, cause)
     } else {
         let limit = format!("Requests wait {place} {}.", suspect.label());
-        suspect.bottleneck(BottleneckKind::Unknown, limit, Cause::without_call("What for was not seen."))
+        suspect.bottleneck(BottleneckKind::Unknown, limit, Cause::without_call("assize does not know what for."))
     };
     found.is_weak = true;
     found.figures.push(format!(

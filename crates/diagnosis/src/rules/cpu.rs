@@ -3,8 +3,8 @@
 
 use base::escape::shell_word;
 
-use super::Suspect;
 use super::causes::{self, Cause};
+use super::{MIN_SHARE_OF_LATENCY, Suspect, remedies};
 use crate::summary::{LoadSummary, NodeSummary, largest, ratio};
 use crate::wording::{percent, quoted, show_amount, time};
 use crate::{Bottleneck, BottleneckKind};
@@ -35,6 +35,8 @@ fn limit_of(node: &NodeSummary) -> Option<CpuLimit> {
     let takes_turns = node.runnable_share >= ALWAYS;
     match node.cpu_limit {
         Some(limit) if node.cpu >= FULL * limit => Some(CpuLimit::Allowance(limit)),
+        // A quota holds in each period, so it stops a burst although the mean use is far below it.
+        Some(limit) if node.throttled >= MIN_SHARE_OF_LATENCY => Some(CpuLimit::Allowance(limit)),
         _ if node.processor_wait >= MIN_WAITING && is_always_runnable => Some(CpuLimit::SharedProcessors),
         _ if node.busiest_thread >= FULL => Some(CpuLimit::OneThread),
         _ if takes_turns && (FULL..ONE_PROCESSOR).contains(&node.busiest_process) => Some(CpuLimit::OneProcess),
@@ -112,17 +114,30 @@ pub(super) fn outside_work(load: &LoadSummary) -> Bottleneck {
 
 fn describe(suspect: &Suspect<'_>, node: &NodeSummary, limit: &CpuLimit) -> Bottleneck {
     let load = suspect.load;
-    let detail = match *limit {
-        CpuLimit::Allowance(limit) if limit < load.machine.processors => {
-            format!(", which is limited to {} processors", show_amount(limit))
+    let (detail, remedy) = match *limit {
+        CpuLimit::Allowance(limit) if limit < load.machine.processors || node.throttled >= MIN_SHARE_OF_LATENCY => {
+            let group = node.throttled_parent.as_ref().map(|path| format!(" by the control group {}", quoted(path)));
+            let detail =
+                format!(", which is limited to {} processors{}", show_amount(limit), group.unwrap_or_default());
+            (detail, Some(remedies::RAISE_QUOTA))
         }
-        CpuLimit::OneThread if node.cpu < ONE_PROCESSOR => ", where one thread is busy all the time".into(),
-        CpuLimit::OneProcess => ", where a process uses one whole processor and no more".into(),
-        _ => String::new(),
+        CpuLimit::OneThread if node.cpu < ONE_PROCESSOR => {
+            (", where one thread is busy all the time".into(), Some(remedies::MORE_PROCESSES))
+        }
+        CpuLimit::OneProcess => {
+            (", where a process uses one whole processor and no more".into(), Some(remedies::MORE_PROCESSES))
+        }
+        _ => (String::new(), None),
     };
+    let is_quota = remedy == Some(remedies::RAISE_QUOTA);
+    let mut cause = causes::of_cpu(suspect, node.cpu);
+    cause.remedy = if is_quota { remedy } else { cause.remedy.or(remedy) };
     let limit = format!("Requests wait for the CPU of {}{detail}.", suspect.label());
-    let mut found = computing(suspect, node, limit, causes::of_cpu(suspect, node.cpu));
+    let mut found = computing(suspect, node, limit, cause);
     found.figures.push(waiting_threads(node));
+    if node.throttled > 0.0 {
+        found.figures.push(format!("the kernel throttles it for {} of the time", percent(node.throttled)));
+    }
     if is_crowded(load) {
         found.is_weak = true;
         found.figures.push(format!("work outside the run uses {} processors", show_amount(load.machine.outside)));
@@ -139,8 +154,21 @@ pub(super) fn computing(suspect: &Suspect<'_>, node: &NodeSummary, limit: String
         suspect.load.machine.processors,
         time(node.cpu / suspect.load.clients.answered)
     );
+    let has_own_name = !node.thread.is_empty() && node.program.split('/').next() != Some(&node.thread);
+    let thread = has_own_name.then(|| format!("its busiest thread is {}", quoted(&node.thread)));
+    let cause = if is_collector(&node.thread) {
+        let sentence = format!("Its busiest thread collects garbage: {}.", quoted(&node.thread));
+        Cause::without_call(sentence).with_remedy(remedies::LARGER_HEAP)
+    } else {
+        cause
+    };
     let found = suspect.bottleneck(BottleneckKind::Cpu, limit, cause);
-    Bottleneck { figures: vec![usage], profiler: profiler(&node.program), ..found }
+    Bottleneck { figures: [usage].into_iter().chain(thread).collect(), profiler: profiler(&node.program), ..found }
+}
+
+/// By the names that HotSpot and .NET give those threads.
+fn is_collector(thread: &str) -> bool {
+    ["GC Thread", "G1 Conc", "ZWorker", "Shenandoah", ".NET Server GC"].iter().any(|name| thread.starts_with(name))
 }
 
 fn waiting_threads(node: &NodeSummary) -> String {

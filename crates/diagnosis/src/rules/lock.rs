@@ -2,7 +2,7 @@
 //! while its thread sleeps waits for another.
 
 use super::causes::{Cause, MAIN_SHARE};
-use super::{QUEUEING_FACTOR, Suspect};
+use super::{QUEUEING_FACTOR, Suspect, remedies};
 use crate::summary::{CallSummary, LinkSummary, largest, ratio};
 use crate::wording::{quoted, show_amount, time};
 use crate::{Bottleneck, BottleneckKind};
@@ -24,7 +24,8 @@ pub(super) fn held_by_transaction(suspect: &Suspect<'_>) -> Option<Bottleneck> {
     let held = time(ratio(statement.holders, statement.rate));
     let cause = match &statement.held_during {
         Some((call, during)) if *during >= MAIN_SHARE * statement.holders => {
-            Cause::with_call(call, format!("{caller} holds it during {}, for {held}.", quoted(call)))
+            let sentence = format!("{caller} holds it during {}, for {held}.", quoted(call));
+            Cause::with_call(call, sentence).with_remedy(remedies::CALL_OUTSIDE_TRANSACTION)
         }
         _ => Cause::without_call(format!("{caller} holds it for {held}, until its transaction ends.")),
     };

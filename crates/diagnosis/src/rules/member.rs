@@ -1,17 +1,15 @@
 //! One member of a cluster that holds the others up.
 
 use super::causes::{Cause, MAIN_SHARE};
-use super::{QUEUEING_FACTOR, Suspect, cpu, disk};
+use super::{MIN_SHARE_OF_LATENCY, QUEUEING_FACTOR, Suspect, path, replicas, resource_of_node};
 use crate::clients::ServerShare;
-use crate::summary::{LinkSummary, largest, ratio};
+use crate::summary::{LinkSummary, NodeSummary, largest, ratio};
 use crate::wording::{percent, show_amount, time};
 use crate::{Bottleneck, BottleneckKind, CLIENTS};
 
 /// A member with this many times the requests of another is a hot spot.
-const HOT_SPOT_FACTOR: f64 = 2.0;
+pub(super) const HOT_SPOT_FACTOR: f64 = 2.0;
 const MIN_CALLS: f64 = 5.0;
-/// Members have at least this share of their mix of calls in common. Different services may share a path.
-const MIN_COMMON_SHARE: f64 = 0.75;
 
 /// A full node to which no calls lead, as with replication or on loopback.
 pub(super) fn full_elsewhere(suspect: &Suspect<'_>) -> Option<Bottleneck> {
@@ -20,15 +18,26 @@ pub(super) fn full_elsewhere(suspect: &Suspect<'_>) -> Option<Bottleneck> {
     if in_decoded_calls > MAIN_SHARE * suspect.in_service().max(0.0) {
         return None;
     }
-    let full = load.nodes.iter().filter(|node| cpu::is_saturated(node) || disk::is_saturated(node));
+    let full = load.nodes.iter().filter(|node| path::is_saturated(node) && may_wait_for(suspect, node));
     let other = suspect.other(&largest(full, |node| node.active_threads())?.name);
-    let mut found = cpu::is_full(&other).or_else(|| disk::is_full(&other))?;
+    let mut found = resource_of_node(&other)?;
     found.figures.push(format!(
         "requests wait at {}, which was not seen to wait for {}",
         suspect.label(),
         other.label()
     ));
     Some(Bottleneck { is_weak: true, ..found })
+}
+
+/// Where all calls are seen, a busy worker or a database with little of their time holds no request up.
+fn may_wait_for(suspect: &Suspect<'_>, node: &NodeSummary) -> bool {
+    let load = suspect.load;
+    let is_peer = suspect.node().is_some_and(|own| own.program == node.program)
+        && replicas::are_named_alike(suspect.name, &node.name);
+    let has_undecoded =
+        load.links.iter().any(|link| link.protocol.is_none() && [&link.from, &link.to].contains(&&node.name));
+    let in_calls: f64 = load.links_to(&node.name).map(LinkSummary::in_flight).sum();
+    load.links.is_empty() || is_peer || has_undecoded || in_calls >= MIN_SHARE_OF_LATENCY * suspect.in_service()
 }
 
 /// It gets the same requests as its peers, and takes much longer.
@@ -79,7 +88,7 @@ fn beside_peers(suspect: &Suspect<'_>) -> Option<(ServerShare, ServerShare)> {
                 let call = link.calls.iter().find(|call| call.name == *name && call.rate > 0.0)?;
                 Some(ServerShare { node: link.to.clone(), rate: call.rate, in_flight: call.in_flight })
             };
-            suspect.load.links_from(&link.from).filter(|other| has_same_calls(link, other)).filter_map(share).collect()
+            replicas::links_like(suspect.load, link).filter_map(share).collect()
         }
     };
     let own = servers.swap_remove(servers.iter().position(|server| server.node == suspect.name)?);
@@ -88,12 +97,4 @@ fn beside_peers(suspect: &Suspect<'_>) -> Option<(ServerShare, ServerShare)> {
     let mean = |figure: fn(&ServerShare) -> f64| servers.iter().map(figure).sum::<f64>() / servers.len() as f64;
     let peer = ServerShare { node: String::new(), rate: mean(|it| it.rate), in_flight: mean(|it| it.in_flight) };
     (!servers.is_empty()).then_some((own, peer))
-}
-
-fn has_same_calls(one: &LinkSummary, other: &LinkSummary) -> bool {
-    let common = one.calls.iter().filter_map(|call| {
-        let same = other.calls.iter().find(|it| it.name == call.name)?;
-        Some(ratio(call.rate, one.rate()).min(ratio(same.rate, other.rate())))
-    });
-    common.sum::<f64>() >= MIN_COMMON_SHARE
 }

@@ -1,8 +1,8 @@
 //! Requests that are slow although nothing is full.
 
 use super::causes::{self, Cause, MAIN_SHARE};
-use super::{Suspect, cpu, member};
-use crate::summary::ratio;
+use super::{MIN_SHARE_OF_LATENCY, Suspect, cpu, member, resource_of_node};
+use crate::summary::{LinkSummary, ratio};
 use crate::wording::{percent, quoted, time};
 use crate::{Bottleneck, BottleneckKind, CLIENTS};
 
@@ -10,9 +10,9 @@ use crate::{Bottleneck, BottleneckKind, CLIENTS};
 pub(super) fn without_queue(first: &Suspect<'_>) -> Option<Bottleneck> {
     let suspect = first.follow(|caller, link| {
         let is_exchange = link.protocol.is_some() || link.in_flight() <= caller.in_flight();
-        is_exchange && link.in_flight() >= MAIN_SHARE * caller.in_flight()
+        is_exchange && caller.in_calls_to_service(link) >= MAIN_SHARE * caller.in_flight() && matters(caller, link)
     });
-    if let Some(found) = member::is_slower(&suspect) {
+    if let Some(found) = resource_of_node(&suspect).or_else(|| member::is_slower(&suspect)) {
         return Some(found);
     }
     let label = suspect.label();
@@ -24,7 +24,8 @@ pub(super) fn without_queue(first: &Suspect<'_>) -> Option<Bottleneck> {
     if let Some(link) = suspect.link.filter(|link| link.from != CLIENTS) {
         let limit = format!("Requests wait for {label}, which is slow also without a queue.");
         let mut found = suspect.bottleneck(BottleneckKind::Dependency, limit, causes::longest_call(suspect.load, link));
-        let share = ratio(link.in_flight(), suspect.other(&link.from).in_flight());
+        let caller = suspect.other(&link.from);
+        let share = ratio(caller.in_calls_to_service(link), caller.in_flight());
         found.figures.push(format!(
             "its calls take {} of the time that requests spend in {}",
             percent(share),
@@ -42,6 +43,15 @@ pub(super) fn without_queue(first: &Suspect<'_>) -> Option<Bottleneck> {
             ("at or behind", Cause::without_call(times))
         }
     };
-    let limit = format!("No queue was seen: requests spend their time {place} {label}.");
+    let limit = format!(
+        "assize does not know the bottleneck: no queue was seen, and requests spend their time {place} {label}."
+    );
     Some(Bottleneck { is_weak: true, ..suspect.bottleneck(BottleneckKind::Unknown, limit, cause) })
+}
+
+/// Calls may have most of the mean time, and still be far too quick to explain why an objective is missed.
+fn matters(caller: &Suspect<'_>, link: &LinkSummary) -> bool {
+    let per_request = ratio(caller.in_calls_to_service(link), caller.load.clients.answered);
+    let of_one_call = link.calls.iter().map(|call| call.answered_seconds).fold(0.0, f64::max);
+    per_request.max(of_one_call) >= MIN_SHARE_OF_LATENCY * caller.objective
 }

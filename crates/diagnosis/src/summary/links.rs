@@ -6,12 +6,15 @@ use calls::CallProtocol;
 
 use super::{LoadLevels, largest, ratio};
 use crate::activity::{CallActivity, LinkActivity, add_times};
+use crate::clients::ClientIntervals;
 use crate::{CLIENTS, ObservedLoad};
 
 /// A higher number of busy connections may come for this share of the time, as for a health check.
 const MAX_SHARE_ABOVE_LIMIT: f64 = 0.03;
 /// In a large pool, some connections are always between two users.
 const NEARLY_ALL: f64 = 0.85;
+/// Fewer do not show how many calls a request causes.
+const MIN_LIGHT_REQUESTS: f64 = 4.0;
 
 /// The calls from one host to another that serve requests.
 #[derive(Clone, Debug, Default)]
@@ -38,6 +41,16 @@ pub(crate) struct CallSummary {
     pub name: String,
     /// Answers a second.
     pub rate: f64,
+    /// Calls a second: all, those that the server refuses, and those that the caller gives up.
+    pub sent: f64,
+    pub refused: f64,
+    pub abandoned: f64,
+    /// How it refuses them, like `503`.
+    pub refusal: String,
+    /// After how long the caller gives up.
+    pub timeout: f64,
+    /// How many times as often a request causes it as at light load; 0 without one.
+    pub growth: f64,
     pub in_flight: f64,
     /// The time of an answered one.
     pub answered_seconds: f64,
@@ -69,15 +82,19 @@ impl CallSummary {
 
 impl LinkSummary {
     pub fn in_flight(&self) -> f64 {
-        self.calls.iter().map(|call| call.in_flight).sum()
+        self.sum(|call| call.in_flight)
     }
 
     pub fn rate(&self) -> f64 {
-        self.calls.iter().map(|call| call.rate).sum()
+        self.sum(|call| call.rate)
+    }
+
+    pub fn sum(&self, figure: impl Fn(&CallSummary) -> f64) -> f64 {
+        self.calls.iter().map(figure).sum()
     }
 
     pub fn slowdown(&self) -> f64 {
-        self.in_flight() / self.calls.iter().map(CallSummary::demand).sum::<f64>().max(1e-9)
+        self.in_flight() / self.sum(CallSummary::demand).max(1e-9)
     }
 
     pub fn is_sql(&self) -> bool {
@@ -108,8 +125,7 @@ pub(crate) fn sum_links<'a>(load: &'a ObservedLoad<'_>, indices: &[usize]) -> BT
     sums
 }
 
-/// `slowest` is the longest latency of a request at light load.
-pub(super) fn summarize(load: &ObservedLoad<'_>, levels: &LoadLevels, slowest: f64) -> Vec<LinkSummary> {
+pub(super) fn summarize(load: &ObservedLoad<'_>, clients: &ClientIntervals, levels: &LoadLevels) -> Vec<LinkSummary> {
     let mut over_time = BTreeMap::<(LinkKey<'_>, &str), Vec<&CallActivity>>::new();
     for link in levels.with_warmup.iter().flat_map(|index| &load.activity[*index].links) {
         for (name, call) in &link.calls {
@@ -117,13 +133,18 @@ pub(super) fn summarize(load: &ObservedLoad<'_>, levels: &LoadLevels, slowest: f
         }
     }
     let light = sum_links(load, &levels.light);
+    let request_rate = |indices: &[usize]| ratio(clients.sum(indices, |it| it.due), load.seconds_of(indices));
+    let has_light_load = clients.sum(&levels.light, |it| it.due) >= MIN_LIGHT_REQUESTS;
+    let rise = if has_light_load { ratio(request_rate(&levels.heavy), request_rate(&levels.light)) } else { 0.0 };
+    let slowest = clients.slowest(&levels.light);
     let mut links = Vec::new();
     for (key @ (from, to, _), link) in sum_links(load, &levels.heavy) {
         let mut calls = Vec::new();
         for (name, call) in &link.calls {
             let at_light_load = light.get(&key).and_then(|link| link.calls.get(name));
             if from == CLIENTS || !is_background(&link, call, at_light_load, slowest) {
-                calls.push(summarize_call(name, call, &over_time[&(key, name.as_str())]));
+                let growth = ratio(call.sent, rise * at_light_load.map_or(0.0, |it| it.sent));
+                calls.push(CallSummary { growth, ..summarize_call(name, call, &over_time[&(key, name.as_str())]) });
             }
         }
         links.push(LinkSummary {
@@ -139,7 +160,8 @@ pub(super) fn summarize(load: &ObservedLoad<'_>, levels: &LoadLevels, slowest: f
     links
 }
 
-/// Streams, long polls and one-way messages look like slow calls, but no request waits for them.
+/// Streams, long polls and one-way messages look like slow calls, but no request waits for them. `slowest` is the
+/// longest latency of a request at light load.
 fn is_background(link: &LinkActivity, heavy: &CallActivity, light: Option<&CallActivity>, slowest: f64) -> bool {
     let is_endless = heavy.sent == 0.0 && heavy.answered == 0.0;
     let is_one_way = link.protocol.is_none() && heavy.answered < heavy.sent / 2.0;
@@ -156,6 +178,12 @@ fn summarize_call(name: &str, heavy: &CallActivity, over_time: &[&CallActivity])
     CallSummary {
         name: name.into(),
         rate: heavy.answered,
+        sent: heavy.sent,
+        refused: heavy.refused,
+        abandoned: heavy.abandoned,
+        refusal: heavy.refusal.clone(),
+        timeout: ratio(heavy.abandoned_seconds, heavy.abandoned),
+        growth: 0.0,
         in_flight: heavy.open_seconds,
         answered_seconds: ratio(heavy.answered_seconds, heavy.answered),
         unloaded: when_alone.or(means.chain(when_first).reduce(f64::min)).unwrap_or(0.0),
@@ -172,7 +200,7 @@ fn lower_median(values: impl Iterator<Item = f64>) -> Option<f64> {
     values.get(values.len().saturating_sub(1) / 2).copied()
 }
 
-fn longest(times: &BTreeMap<String, f64>) -> Option<(String, f64)> {
+pub(super) fn longest(times: &BTreeMap<String, f64>) -> Option<(String, f64)> {
     largest(times, |(_, seconds)| **seconds).map(|(name, seconds)| (name.clone(), *seconds))
 }
 

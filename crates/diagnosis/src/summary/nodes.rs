@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use measure::ProcessorSample;
 
+use super::links::longest;
 use super::ratio;
 use crate::ObservedLoad;
 use crate::activity::NodeActivity;
@@ -19,7 +20,18 @@ pub(crate) struct NodeSummary {
     pub processor_wait: f64,
     pub disk_wait: f64,
     pub busiest_thread: f64,
+    /// The name of the thread that was the busiest for most of that time.
+    pub thread: String,
     pub busiest_process: f64,
+    /// The share of the time in which a quota stops it, and the group above its own that has that quota.
+    pub throttled: f64,
+    pub throttled_parent: Option<String>,
+    /// In bytes, and only if it is met.
+    pub memory_limit: Option<u64>,
+    /// Evicted pages that are read again, a second.
+    pub refaults: f64,
+    /// The share of the time in which a thread stalls for lack of memory.
+    pub memory_stall: f64,
     /// The shares of the time in which any thread was runnable, waited for the disk, or did either.
     pub runnable_share: f64,
     pub blocked_share: f64,
@@ -46,7 +58,13 @@ impl NodeSummary {
             processor_wait: ratio(sum.processor_wait, sum.seconds).max(seen_waiting),
             disk_wait: per_sample(sum.blocked),
             busiest_thread: ratio(sum.busiest_thread, sum.seconds),
+            thread: longest(&activity.busiest_threads).unwrap_or_default().0,
             busiest_process: ratio(sum.busiest_process, sum.seconds),
+            throttled: ratio(sum.group.throttled, sum.seconds),
+            throttled_parent: sum.group.throttled_parent.clone(),
+            memory_limit: sum.group.memory_limit.filter(|_| sum.group.memory_limit_hits > 0.0),
+            refaults: ratio(sum.group.refaults, sum.seconds),
+            memory_stall: ratio(sum.group.memory_stall, sum.seconds),
             runnable_share: per_sample(activity.samples_runnable),
             blocked_share: per_sample(activity.samples_blocked),
             busy_share: per_sample(activity.samples_busy),

@@ -7,7 +7,8 @@ use base::Time;
 use calls::{Call, CallKind, CallProtocol, CallReply};
 
 use super::host::HostMeter;
-use super::link::{LinkMeter, OTHER_CALLS, WatchedTransaction};
+use super::link::{BegunReply, LinkMeter, OTHER_CALLS, WatchedTransaction};
+use super::stream::Sender;
 use crate::activity::{LinkActivity, LoneRequest, NodeActivity};
 use crate::{ActivityInterval, CLIENTS, CallCount};
 
@@ -16,6 +17,8 @@ const CLIENT_HOST: usize = 0;
 /// In one interval.
 const MAX_LONE_REQUESTS: usize = 50;
 const MAX_NAMES_OF_REQUEST: usize = 150;
+/// The name of an attempt to connect that has failed.
+const CONNECT: &str = "connect";
 
 /// Takes the calls of a run in order of time.
 pub struct CallMeter {
@@ -37,6 +40,8 @@ struct MeteredConnection {
     link: usize,
     calls: VecDeque<OpenCall>,
     transaction: Option<WatchedTransaction>,
+    /// The reply whose body is still on its way.
+    unfinished: Option<BegunReply>,
 }
 
 struct OpenCall {
@@ -83,6 +88,7 @@ impl CallMeter {
 
     /// Begins a call.
     pub fn send(&mut self, connection: u64, call: Call) {
+        self.finish_reply(connection);
         let Some(connection) = self.connections.get_mut(&connection) else { return };
         let link = &mut self.links[connection.link];
         if connection.calls.is_empty() {
@@ -124,6 +130,21 @@ impl CallMeter {
 
     /// Ends the oldest call of a connection, with a reply or without.
     pub fn end_call(&mut self, connection: u64, reply: Option<&CallReply>, is_in_transaction: bool) {
+        self.begin_reply(connection, reply, is_in_transaction);
+        self.finish_reply(connection);
+    }
+
+    /// The last byte of a reply has come.
+    pub(super) fn finish_reply(&mut self, connection: u64) {
+        let Some(connection) = self.connections.get_mut(&connection) else { return };
+        if let Some(reply) = connection.unfinished.take() {
+            self.links[connection.link].finish_reply(reply, self.interval.start, self.now);
+        }
+    }
+
+    /// Both hosts are free from now on, since a body may never end. The time of the call goes on.
+    pub(super) fn begin_reply(&mut self, connection: u64, reply: Option<&CallReply>, is_in_transaction: bool) {
+        self.finish_reply(connection);
         let Some(connection) = self.connections.get_mut(&connection) else { return };
         let Some(call) = connection.calls.pop_front() else { return };
         let link = &mut self.links[connection.link];
@@ -132,21 +153,18 @@ impl CallMeter {
         server.incoming -= 1;
         server.waiting_connections -= u32::from(connection.calls.is_empty());
 
-        let seconds = self.now - call.sent;
-        let counts = link.call(&call.name);
-        counts.open_seconds += self.now - call.sent.max(self.interval.start);
+        link.call(&call.name).open_seconds += self.now - call.sent.max(self.interval.start);
         if let Some(reply) = reply {
-            counts.answered += 1.0;
-            counts.answered_seconds += seconds;
-            counts.errors += f64::from(reply.is_error);
-            if call.alone_as.is_some() {
-                counts.unqueued_seconds = Some(seconds);
-            }
-            if call.alone_as == Some(server.received) {
-                counts.alone += 1.0;
-                counts.alone_seconds += seconds;
-                counts.own_seconds += seconds - (server.waited(self.now) - call.server_waited);
-            }
+            link.count_error(&call.name, reply);
+            let is_alone = call.alone_as == Some(server.received);
+            connection.unfinished = Some(BegunReply {
+                name: call.name.clone(),
+                sent: call.sent,
+                begun: self.now,
+                found_server_idle: call.alone_as.is_some(),
+                server_waited: is_alone.then(|| server.waited(self.now) - call.server_waited),
+                keeps_connection: connection.calls.is_empty() && !is_in_transaction,
+            });
         }
         if link.from == CLIENT_HOST
             && let Some(request) = self.lone_request.take()
@@ -166,6 +184,9 @@ impl CallMeter {
             for call in &connection.calls {
                 self.links[connection.link].call(&call.name).open_seconds += self.now - call.sent.max(interval.start);
             }
+            if let Some(BegunReply { name, begun, .. }) = &connection.unfinished {
+                self.links[connection.link].call(name).open_seconds += self.now - begun.max(interval.start);
+            }
         }
         interval.end = self.now;
         interval.links = self.links.iter_mut().filter_map(|link| link.end_interval(self.now)).collect();
@@ -175,7 +196,23 @@ impl CallMeter {
         interval
     }
 
-    pub(super) fn close(&mut self, connection: u64) {
+    /// The server has closed a connection before its first byte.
+    pub(super) fn refuse(&mut self, connection: u64) {
+        let Some(connection) = self.connections.get(&connection) else { return };
+        let counts = self.links[connection.link].call(CONNECT);
+        counts.sent += 1.0;
+        counts.answered += 1.0;
+        counts.errors += 1.0;
+        counts.refuse("a refused connection");
+    }
+
+    /// `closer` is `None` if only we have lost track of the connection.
+    pub(super) fn close(&mut self, connection: u64, closer: Option<Sender>) {
+        self.finish_reply(connection);
+        if let Some((closer, closed)) = closer.zip(self.connections.get(&connection)) {
+            let link = &mut self.links[closed.link];
+            closed.calls.iter().for_each(|call| link.count_cut_off(&call.name, closer, self.now - call.sent));
+        }
         while self.connections.get(&connection).is_some_and(|it| !it.calls.is_empty()) {
             self.end_call(connection, None, false);
         }
@@ -228,7 +265,7 @@ impl MeteredConnection {
         if let Some(transaction) = self.transaction.take() {
             link.end_transaction(transaction, now);
         }
-        if self.calls.is_empty() {
+        if self.calls.is_empty() && self.unfinished.is_none() {
             link.change_busy_connections(-1, now);
         }
     }

@@ -1,10 +1,15 @@
 //! Decodes one TCP connection. Segments are seen where they leave their sender, so they come in
 //! order, but some come twice.
 
+use std::time::Duration;
+
 use base::Time;
 use calls::{CallDecoder, CallEvent};
 
 use super::{CallMeter, WatchedSegment};
+
+/// A server that closes an unused connection later has only found it idle.
+const MAX_TIME_TO_REFUSE: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Sender {
@@ -57,12 +62,20 @@ impl WatchedStream {
             match event {
                 CallEvent::Sent { call, .. } => meter.send(self.connection, call),
                 CallEvent::Replied { reply, .. } => {
-                    meter.end_call(self.connection, Some(&reply), self.decoder.is_in_transaction());
+                    meter.begin_reply(self.connection, Some(&reply), self.decoder.is_in_transaction());
                 }
                 CallEvent::Unanswered { .. } => meter.end_call(self.connection, None, false),
                 _ => {}
             }
         }
+        if sender == Sender::Server && !self.decoder.is_in_reply() {
+            meter.finish_reply(self.connection);
+        }
+    }
+
+    /// Whether it has just been opened, and has carried nothing.
+    pub fn is_unused(&self, now: Time) -> bool {
+        self.expected == [None; 2] && now.since(self.last_seen) < MAX_TIME_TO_REFUSE
     }
 
     /// How many bytes of a segment have been seen before; negative after a gap.

@@ -60,6 +60,10 @@ impl TestConnection {
         watcher.add_segment(millis(at), &self.segment(Sender::Server, data));
     }
 
+    fn close(&mut self, watcher: &mut NetworkWatcher, at: u64, sender: Sender) {
+        watcher.add_segment(millis(at), &WatchedSegment { closes: true, ..self.segment(sender, &[]) });
+    }
+
     /// `status` is that of PostgreSQL's `ReadyForQuery`.
     fn query(&mut self, watcher: &mut NetworkWatcher, at: u64, text: &str, status: u8) {
         let message = [&[b'Q', 0, 0, 0, text.len() as u8 + 5], text.as_bytes(), &[0]].concat();
@@ -80,6 +84,41 @@ fn an_open_call_has_its_time_in_each_interval_and_a_repeated_segment_counts_once
     let figures = |call: &CallActivity| [call.sent, call.answered, call.open_seconds, call.answered_seconds];
     assert_eq!(figures(find(&first, "GET /orders/?")), [1.0, 0.0, 0.25, 0.0]);
     assert_eq!(figures(find(&second, "GET /orders/?")), [0.0, 1.0, 0.5, 0.75]);
+}
+
+#[test]
+fn a_call_lasts_until_the_last_byte_of_its_body() {
+    let watcher = &mut watcher();
+    let mut connection = TestConnection::open(watcher, APP, 5000, DB);
+    connection.get(watcher, 0, "/export");
+    connection.reply(watcher, 250, b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n");
+    let first = watcher.end_interval(millis(500));
+    connection.reply(watcher, 750, b"ok");
+    let second = watcher.end_interval(millis(1000));
+    let figures = |call: &CallActivity| [call.answered, call.open_seconds, call.answered_seconds];
+    assert_eq!(figures(find(&first, "GET /export")), [0.0, 0.5, 0.0]);
+    assert_eq!(figures(find(&second, "GET /export")), [1.0, 0.25, 0.75]);
+    assert_eq!(second.links[0].busy_connections[&1], 0.25);
+}
+
+#[test]
+fn refused_and_abandoned_calls_count_but_a_missing_page_does_not() {
+    let watcher = &mut watcher();
+    let [mut first, mut unused, mut probe] =
+        [5000, 5001, 5002].map(|port| TestConnection::open(watcher, APP, port, DB));
+    unused.close(watcher, 0, Sender::Server);
+    probe.close(watcher, 0, Sender::Client);
+    for status in ["503", "404"] {
+        first.get(watcher, 0, "/rates");
+        first.reply(watcher, 0, format!("HTTP/1.1 {status} -\r\nContent-Length: 0\r\n\r\n").as_bytes());
+    }
+    first.get(watcher, 250, "/rates");
+    first.close(watcher, 750, Sender::Client);
+    let interval = watcher.end_interval(millis(1000));
+    let call = find(&interval, "GET /rates");
+    assert_eq!((call.errors, call.refused, &*call.refusal), (2.0, 1.0, "503"));
+    assert_eq!((call.abandoned, call.abandoned_seconds), (1.0, 0.5));
+    assert_eq!(find(&interval, "connect").refused, 1.0);
 }
 
 #[test]

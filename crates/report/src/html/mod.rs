@@ -6,6 +6,7 @@ mod load;
 mod messages;
 mod node_metrics;
 mod nodes;
+mod over_time;
 mod problems;
 mod sections;
 mod sequence;

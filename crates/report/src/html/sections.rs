@@ -5,7 +5,7 @@ use draw::{Markup, html, markup};
 
 use super::{capitalize, no_break};
 use crate::results::{
-    Command, ErrorCount, Fact, Function, LatencyUs, Micros, ObjectiveStatus, Operations, RunResults, Scenario, Step,
+    Command, ErrorCount, Fact, Function, LatencyUs, Micros, Objective, ObjectiveStatus, RunResults, Scenario, Step,
 };
 use crate::servers::ServerResults;
 use crate::{TestResult, show};
@@ -35,13 +35,23 @@ pub(super) fn key_metrics(results: &RunResults) -> Markup {
         ("p99.9", show::micros(latency.p999), note(latency.p999, answered.p999)),
         ("Availability", show::percent(results.availability), gap),
     ];
+    if let Some(most) = results.over_time.users.iter().copied().reduce(f64::max) {
+        metrics.push(("Users", diagnosis::show_amount(most), "at most at once".into()));
+    }
     if results.elections > 0 {
         metrics.push(("Elections", show_count(results.elections), String::new()));
     }
     let cell = |(name, value, note): (&str, String, String)| {
         markup!(r#"<div><dt>{}</dt><dd>{}</dd><dd class="note">{}</dd></div>"#, name, with_small_unit(&value), note)
     };
-    markup!("<dl class=\"figures\">{}</dl>\n", metrics.into_iter().map(cell).collect::<Markup>())
+    let objectives: Markup = results.objectives_without_checks().map(objective_tile).collect();
+    markup!("<dl class=\"figures\">{}{}</dl>\n", objectives, metrics.into_iter().map(cell).collect::<Markup>())
+}
+
+fn objective_tile(Objective { name, target, measured, standing, .. }: &Objective) -> Markup {
+    let note = markup!(r#"<dd class="note">{} {}</dd>"#, status_mark(*standing), target);
+    let value = with_small_unit(measured);
+    markup!(r#"<div class="objective"><dt>{}</dt><dd>{}</dd>{}</div>"#, html::prose(name), value, note)
 }
 
 fn with_small_unit(value: &str) -> Markup {
@@ -127,16 +137,16 @@ pub(super) fn outcomes(results: &RunResults) -> Markup {
     }
     let by_kind = if results.steps.is_empty() { functions(results) } else { steps(results) };
     let tables = by_kind + errors(results) + servers(results);
-    html::section("outcomes", "Outcomes", outcome_bar(&results.operations) + tables)
+    html::section("outcomes", "Outcomes", outcome_bar(results) + tables)
 }
 
-fn outcome_bar(operations: &Operations) -> Markup {
+fn outcome_bar(results: &RunResults) -> Markup {
     let (mut bar, mut legend) = (Markup::default(), Markup::default());
-    for (name, count) in [("ok", operations.ok), ("fail", operations.fail), ("info", operations.info)] {
-        let share = count as f64 / operations.total() as f64;
-        bar += markup!(r#"<i class="{}" style="width:{:.3}%"></i>"#, name, share * 100.0);
+    for (class, (name, count)) in ["ok", "fail", "info"].into_iter().zip(results.outcome_counts()) {
+        let share = count as f64 / results.operations.total() as f64;
+        bar += markup!(r#"<i class="{}" style="width:{:.3}%"></i>"#, class, share * 100.0);
         let share = markup!(r#"<span class="muted">{}</span>"#, show::percent(Some(share)));
-        legend += markup!(r#"<li class="{0}"><b>{0}</b> {1} {2}</li>"#, name, show_count(count), share);
+        legend += markup!(r#"<li class="{}"><b>{}</b> {} {}</li>"#, class, name, show_count(count), share);
     }
     markup!(r#"<div class="bar">{}</div>{}"#, bar, html::list("key", legend))
 }
@@ -164,7 +174,7 @@ fn steps(results: &RunResults) -> Markup {
         let table = html::table("numbers", &show::SCENARIO_COLUMNS, results.scenarios.iter().map(scenario).collect());
         markup!("<h3>Scenarios, with all pauses</h3>{}", table)
     });
-    markup!("<h3>Steps</h3>{}{}", steps, scenarios)
+    markup!("<h3>Steps</h3>{}{}{}", steps, scenarios, super::over_time::steps(results))
 }
 
 fn servers(results: &RunResults) -> Markup {

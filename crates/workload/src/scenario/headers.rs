@@ -20,7 +20,16 @@ pub(super) struct SharedSettings {
     pub escape: Option<bool>,
     pub take_on_error: Option<bool>,
     pub continues_on_error: bool,
-    pub ends_on_failed_check: bool,
+    pub on_failed_check: OnFailedCheck,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) enum OnFailedCheck {
+    #[default]
+    Continue,
+    End,
+    /// It counts like an unexpected status.
+    Error,
 }
 
 /// A user name and a password.
@@ -69,8 +78,9 @@ impl SharedSettings {
         merged.take_on_error = table.get("take_on_error").or(self.take_on_error);
         let continues = table.choice("on_error", &[("end", false), ("continue", true)]);
         merged.continues_on_error = continues.unwrap_or(self.continues_on_error);
-        let ends = table.choice("on_failed_check", &[("end", true), ("continue", false)]);
-        merged.ends_on_failed_check = ends.unwrap_or(self.ends_on_failed_check);
+        let choices =
+            [("end", OnFailedCheck::End), ("continue", OnFailedCheck::Continue), ("error", OnFailedCheck::Error)];
+        merged.on_failed_check = table.choice("on_failed_check", &choices).unwrap_or(self.on_failed_check);
         merged
     }
 

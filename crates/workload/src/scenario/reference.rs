@@ -31,9 +31,9 @@ const ON_ERROR: Field =
     field("on_error", "`end` or `continue`", "inherited, or `end`", "Whether an iteration ends when a step fails.");
 const ON_FAILED_CHECK: Field = field(
     "on_failed_check",
-    "`end` or `continue`",
+    "`end`, `continue` or `error`",
     "inherited, or `continue`",
-    "Whether an iteration ends when a check fails. The run is `invalid` either way.",
+    "Whether an iteration ends when a check fails. The run is `invalid` either way. With `error` it is not: the failed check counts like an unexpected status.",
 );
 const TAKE_ON_ERROR: Field = field(
     "take_on_error",

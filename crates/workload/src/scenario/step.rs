@@ -11,6 +11,7 @@ use super::FIRST_MARK;
 use super::body::Body;
 use super::check::{Check, OneOrMore, Poll, common_statuses, status_list};
 use super::flow::StepSchedule;
+use super::headers::OnFailedCheck;
 use super::headers::{BasicAuth, SharedSettings};
 use super::means::{FieldRole, Meaning};
 use super::scope::PlaceholderScope;
@@ -47,7 +48,7 @@ pub(super) struct Step {
     pub means: Vec<Meaning>,
     takes_on_error: bool,
     pub continues_on_error: bool,
-    pub ends_on_failed_check: bool,
+    pub on_failed_check: OnFailedCheck,
     pub schedule: StepSchedule,
 }
 
@@ -108,7 +109,7 @@ impl Step {
             means,
             takes_on_error: shared.take_on_error == Some(true),
             continues_on_error: shared.continues_on_error,
-            ends_on_failed_check: shared.ends_on_failed_check,
+            on_failed_check: shared.on_failed_check,
             schedule: StepSchedule::default(),
         })
     }
@@ -250,6 +251,7 @@ impl Step {
             fields.push(("take", self.take.clone()));
             fields.extend(self.takes_on_error.then(|| ("take_on_error", flag(true))));
         }
+        fields.extend((self.on_failed_check == OnFailedCheck::Error).then(|| ("wrong_is_error", flag(true))));
         if !self.nonempty.is_empty() {
             fields.push(("nonempty", Datum::list(self.nonempty.iter().map(|name| Datum::from(&**name)))));
         }

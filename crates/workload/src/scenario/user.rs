@@ -10,6 +10,7 @@ use history::{Answer, Datum, ErrorKind, Invocation};
 use super::condition::Condition;
 use super::data::RowPool;
 use super::flow::{Block, Choice, PacingGroup, within};
+use super::headers::OnFailedCheck;
 use super::script::Script;
 use super::step::StepPosition;
 use super::template::{StepTemplate, Values, as_list};
@@ -197,7 +198,7 @@ impl User {
         let is_prerequisite = step.schedule.is_once || step.poll.is_some();
         let has_failed = !answer.is_ok() || !step.has_all_values(answer) || (failed_check && is_prerequisite);
         (self.step, self.iteration.tries) = (None, 0);
-        if (has_failed && !step.continues_on_error) || (failed_check && step.ends_on_failed_check) {
+        if (has_failed && !step.continues_on_error) || (failed_check && step.on_failed_check == OnFailedCheck::End) {
             self.note(|| format!("the iteration ends, because `{}` failed", step.name.step));
             self.think(script);
             return self.end_iteration(script);

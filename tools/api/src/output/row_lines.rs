@@ -39,7 +39,7 @@ impl RowTable<'_> {
             ([], _) => return vec![format!("  {name}: none")],
             ([row], _) => return vec![format!("  {name}: {}", self.text(row))],
             (_, count) if count == rows.len() => format!("  {name}: {count} rows"),
-            (_, 0) => format!("  {name}: {} rows, which all have", rows.len()),
+            (_, 0) => format!("  {name}: {} rows, all of which the others have too", rows.len()),
             _ => format!("  {name}: {} rows, among them", rows.len()),
         };
         let shown = differing.iter().take(MAX_ROWS).map(|row| format!("    {}", self.text(row)));

@@ -4,36 +4,51 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Component, Path};
 
-use import::{MAX_INPUT_BYTES, RecordedTraffic};
+use import::{MAX_INPUT_BYTES, RecordedTraffic, RecordedVisit};
 use runner::TextFile;
 use zip::ZipArchive;
 
 /// How many more bytes a recording may have, unpacked; `None` once it has too many.
 struct ByteBudget(Option<usize>);
 
+/// Parses the text of a HAR file, and gets the files with its bodies by their names.
+type Parser<'a, T> = &'a dyn Fn(&str, &mut dyn FnMut(&str) -> Option<Vec<u8>>) -> Parsed<T>;
+type Parsed<T> = Result<T, import::ImportError>;
+
 pub(super) fn read(file: &str) -> Result<RecordedTraffic, String> {
-    let unreadable = |error: io::Error| format!("the recording `{file}` cannot be read: {error}");
-    let path = Path::new(file);
-    let mut budget = ByteBudget(Some(MAX_INPUT_BYTES));
-    let is_archive = path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("zip"));
-    let read = if is_archive { read_archive(path, &mut budget) } else { read_plain(path, &mut budget) };
-    if budget.0.is_none() {
-        let limit = MAX_INPUT_BYTES >> 20;
-        return Err(format!("`{file}` is larger than the {limit} MiB that a recording may have; record a shorter one"));
-    }
-    let traffic = read.map_err(unreadable)?.map_err(|it| format!("`{file}`: {}; {}", it.message, it.help))?;
+    let traffic = parse(file, &import::read_traffic)?;
     if traffic.exchanges.iter().all(|it| it.is_foreign) {
         return Err(format!("`{file}` has no request that a server has answered, beside images, styles and scripts"));
     }
     Ok(traffic)
 }
 
-type Parsed = Result<RecordedTraffic, import::ImportError>;
+/// The requests to the application in a HAR file, as the visit of a load.
+///
+/// # Errors
+/// What is wrong with the file.
+pub fn recorded_visit(file: &str) -> Result<RecordedVisit, String> {
+    let origin = super::origins::recorded_origin(file)?;
+    parse(file, &|text, attachment| RecordedVisit::read(text, &origin, attachment))
+}
 
-fn read_plain(path: &Path, budget: &mut ByteBudget) -> io::Result<Parsed> {
+fn parse<T>(file: &str, parser: Parser<'_, T>) -> Result<T, String> {
+    let unreadable = |error: io::Error| format!("the recording `{file}` cannot be read: {error}");
+    let path = Path::new(file);
+    let mut budget = ByteBudget(Some(MAX_INPUT_BYTES));
+    let is_archive = path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("zip"));
+    let read = if is_archive { read_archive(path, &mut budget, parser) } else { read_plain(path, &mut budget, parser) };
+    if budget.0.is_none() {
+        let limit = MAX_INPUT_BYTES >> 20;
+        return Err(format!("`{file}` is larger than the {limit} MiB that a recording may have; record a shorter one"));
+    }
+    read.map_err(unreadable)?.map_err(|it| format!("`{file}`: {}; {}", it.message, it.help))
+}
+
+fn read_plain<T>(path: &Path, budget: &mut ByteBudget, parser: Parser<'_, T>) -> io::Result<Parsed<T>> {
     budget.charge(path.metadata()?.len() as usize)?;
     let text = TextFile::read(path)?.text;
-    Ok(import::read_traffic(&text, &mut |name| {
+    Ok(parser(&text, &mut |name| {
         // A recording must not make us send any other file of the user.
         let is_beside = matches!(Vec::from_iter(Path::new(name).components())[..], [Component::Normal(_)]);
         let attached = path.with_file_name(name);
@@ -44,14 +59,12 @@ fn read_plain(path: &Path, budget: &mut ByteBudget) -> io::Result<Parsed> {
     }))
 }
 
-fn read_archive(path: &Path, budget: &mut ByteBudget) -> io::Result<Parsed> {
+fn read_archive<T>(path: &Path, budget: &mut ByteBudget, parser: Parser<'_, T>) -> io::Result<Parsed<T>> {
     let mut archive = ZipArchive::new(File::open(path)?)?;
     let name = archive.file_names().flatten().find(|name| name.ends_with(".har")).map(String::from);
     let name = name.ok_or(io::Error::other("it has no `.har` file; a trace is no recording, so use `recordHar`"))?;
     let bytes = budget.read(archive.by_name(&name)?)?;
-    Ok(import::read_traffic(&String::from_utf8_lossy(&bytes), &mut |name| {
-        budget.read(archive.by_name(name).ok()?).ok()
-    }))
+    Ok(parser(&String::from_utf8_lossy(&bytes), &mut |name| budget.read(archive.by_name(name).ok()?).ok()))
 }
 
 impl ByteBudget {

@@ -28,6 +28,14 @@ pub fn recorded_origin(file: &str) -> Result<String, String> {
     Ok(har_file::read(file)?.exchanges.into_iter().find(|it| !it.is_foreign).unwrap_or_default().origin)
 }
 
+/// When the first request of a HAR file was sent, in seconds of the Unix epoch; `None` if it does not say.
+pub fn recorded_start(file: &str) -> Option<u64> {
+    /// From 2000 to 2100. Tools that write no real time write 1970.
+    const PLAUSIBLE: std::ops::Range<u64> = 946_684_800..4_102_444_800;
+    let millis = har_file::read(file).ok()?.exchanges.first()?.started_ms;
+    u64::try_from(millis / 1000).ok().filter(|seconds| PLAUSIBLE.contains(seconds))
+}
+
 /// All origins in some HAR files. That of the first file's application comes first.
 ///
 /// # Errors

@@ -82,7 +82,7 @@ impl RecordingSummary {
     pub(crate) fn gaps(&self) -> Option<String> {
         match self.unaccepted().filter(|write| write.reason.is_some()).count() {
             0 => None,
-            count => Some(format!("{} could not be tested", counted(count, "recorded write"))),
+            count => Some(format!("{} could not be tested in every way", counted(count, "recorded write"))),
         }
     }
 

@@ -12,14 +12,14 @@ use serde_json::Value as Json;
 
 use super::body::{body_values, nth};
 use super::entry::Entry;
-use super::headers;
 use super::shape::{is_code, is_correlated_header, is_id, is_redacted, is_route, is_token, kind_of};
+use super::{graphql, headers};
 use crate::credentials::is_secret;
 use crate::request::{Body, FORM_TYPE, HttpRequest, decode, pack_call, placeholder_name};
 use crate::toml::{Settings, Value};
 
 /// A JSON string or whole number, with its key if it has one.
-static JSON_VALUE: LazyLock<Regex> = LazyLock::new(|| {
+pub(super) static JSON_VALUE: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r#"((?:"([^"\\]*)"\s*:[\s\[]*)?)(?:"((?:[^"\\]|\\.)*)"|(-?[\d.eE+]+))"#).expect("a valid pattern")
 });
 
@@ -33,6 +33,9 @@ static WORD: LazyLock<Regex> =
 
 /// The lengths of the ids that are found inside other text. Shorter ones are there by chance.
 const EMBEDDED_ID_BYTES: std::ops::RangeInclusive<usize> = 6..=64;
+
+/// A shorter name of a kind of object may end another by chance.
+const MIN_KIND_BYTES: usize = 4;
 
 /// How many of the latest responses are searched as text.
 const SEARCHED_PAGES: usize = 10;
@@ -220,6 +223,8 @@ impl<'a> Correlator<'a> {
 
     fn json(&mut self, text: &str) -> String {
         let mut list_name = String::new();
+        // In GraphQL, the field says whose id it takes.
+        let plain_id = graphql::first_field(text).map_or("id".into(), |field| format!("{field}Id"));
         let replace = |found: &Captures<'_>| {
             // The items of a list have its key.
             let name = &found.get(2).map_or(list_name.clone(), |name| name.as_str().into());
@@ -230,7 +235,7 @@ impl<'a> Correlator<'a> {
                 Some(text) => ("\"", serde_json::from_str(&format!("\"{}\"", text.as_str())).unwrap_or_default()),
                 None => ("", found[4].to_string()),
             };
-            let taken = match (self.placeholder(name, &value), found.get(3)) {
+            let taken = match (self.placeholder(if name == "id" { &plain_id } else { name }, &value), found.get(3)) {
                 (None, Some(text)) => self.embedded_ids(text.as_str()),
                 (Some(taken), None) if self.was_json_string(&value) => pack_call(&format!("{{fn.add({taken}, 0)}}")),
                 (taken, _) => taken.unwrap_or(value),
@@ -275,7 +280,12 @@ impl<'a> Correlator<'a> {
     /// The source of a short id among the objects of the kind that its field names, like `productId`.
     fn id_of_kind(&mut self, name: &str, value: &str) -> Option<Source> {
         let (kind, sources) = (kind_of(name).filter(|_| is_id(name))?, self.ids.get(value)?);
-        let source = sources.get(&kind).or(sources.get("").filter(|_| sources.len() == 1)).cloned();
+        // An `orderLineId` is one of `lines`, and `addItemToOrder` returns an order.
+        let ends_in = |whole: &str, end: &str| end.len() >= MIN_KIND_BYTES && whole.ends_with(end);
+        let shorter = sources.iter().filter(|(known, _)| ends_in(&kind, known)).max_by_key(|(known, _)| known.len());
+        let longer = sources.iter().filter(|(known, _)| ends_in(known, &kind)).min_by_key(|(_, source)| source.step);
+        let related = shorter.or(longer).map(|(_, source)| source);
+        let source = sources.get(&kind).or(related).or(sources.get("").filter(|_| sources.len() == 1)).cloned();
         self.guessed_ids.extend((source.is_none() && !is_code(value) && value.parse::<u64>().is_ok()).then_some(kind));
         source
     }

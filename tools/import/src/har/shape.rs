@@ -36,7 +36,7 @@ pub(super) fn is_redacted(value: &str) -> bool {
         || (value.len() >= 3 && value.bytes().all(|byte| byte == b'*'))
 }
 
-fn is_email(value: &str) -> bool {
+pub(super) fn is_email(value: &str) -> bool {
     value.split_once('@').is_some_and(|(_, domain)| domain.contains('.')) && !value.starts_with('/')
 }
 

@@ -153,7 +153,7 @@ pub(crate) fn reasons(events: &Events) -> Vec<report::ErrorCount> {
 }
 
 /// The range of keys of each scenario.
-fn scenarios(names: &[StepName]) -> Vec<(&str, Range<u32>)> {
+pub(super) fn scenarios(names: &[StepName]) -> Vec<(&str, Range<u32>)> {
     let mut scenarios: Vec<(&str, Range<u32>)> = Vec::new();
     for (key, name) in (0..).zip(names).filter(|(_, name)| !name.scenario.is_empty()) {
         match scenarios.last_mut().filter(|(last, _)| *last == name.scenario) {

@@ -51,6 +51,8 @@ struct FailureFacts<'r> {
     fault_facts: &'r FaultFactsById,
     /// The ids of the faults from which the recovery took too long, if that is the failure.
     slow_faults: Vec<u32>,
+    /// Whether the workload's script injects faults, each for one of its trials. Then only one is the failure's.
+    has_trials: bool,
     admin: &'r [AdminRecord],
     names: &'r ServiceNames,
 }
@@ -89,6 +91,7 @@ impl StoredRun {
                 faults: &self.faults,
                 fault_facts: &self.fault_facts,
                 slow_faults: selection::slow_faults(self, finding, &results.faults),
+                has_trials: self.plan.system.driver_properties().has_script && self.plan.faults.is_empty(),
                 admin: &self.admin,
                 names: &names,
             };

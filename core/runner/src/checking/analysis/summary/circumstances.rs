@@ -100,6 +100,7 @@ pub(super) fn describe(facts: &FailureFacts<'_>, faults: &[&FaultRecord]) -> Str
         0 if faults.is_empty() => sentences.push("no fault was injected".into()),
         _ if faults.is_empty() => sentences.push("no fault had been injected yet".into()),
         0 => {}
+        _ if facts.has_trials => {}
         1 => sentences.push("the run had 1 other fault".into()),
         _ => sentences.push(format!("the run had {others} other faults")),
     }

@@ -77,6 +77,7 @@ fn summary_of(
         faults,
         fault_facts: &FaultFactsById::default(),
         slow_faults: Vec::new(),
+        has_trials: false,
         admin: &[],
         names: &names(),
     })
@@ -257,6 +258,7 @@ fn fault_phrase(fault: &FaultRecord, facts: Vec<FaultFacts>) -> String {
         faults: &[],
         fault_facts: &FaultFactsById::from_lines(facts),
         slow_faults: Vec::new(),
+        has_trials: false,
         admin: &[],
         names: &names(),
     };

@@ -1,0 +1,165 @@
+//! The plan of a load from a recording: the system of a Compose file or of a plan, without a route out.
+
+use std::fs::{self, OpenOptions};
+use std::io::Write as _;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+
+use compose_system::ComposeSystem;
+use import::{RecordedVisit, VisitChanges};
+use plan::Document;
+use plan::toml_text::{list, string};
+use run::{PlanText, RunError, RunPlan};
+
+use crate::arguments::Setting;
+use crate::exit::{CliResult, Exit, unwritable, usage};
+use crate::explore::har::published_port;
+use crate::test_command::{from_compose_file, is_compose_file};
+
+const RUNNING_SERVER: &str = "a recording is never replayed on a running server: a thousand visits might send real mail \
+    or payments. Give a Compose file or a plan that starts the application. For a server that you may load, make a plan \
+    with `assize import FILE.har`, read it, and give that to `assize capacity`";
+/// A file that begins otherwise is the user's, and stays.
+const FIRST_LINE: &str = "# Written by `assize capacity`, which replaces this file unless you remove this line.\n";
+
+/// The visits take the place of these parts of a plan.
+const REPLACED: [&str; 8] = ["load", "workload", "client", "phases", "tests", "tasks", "admin", "faults"];
+const DEFAULTS: [(&str, &str); 4] =
+    [("client.timeout", "10s"), ("load.rate", "1/s"), ("load.graceful_stop", "2s"), ("phases.settle", "0s")];
+const USUAL_LATENCY: (&str, &str) = ("objectives.p95", "1s");
+const USUAL_ERRORS: (&str, &str) = ("objectives.error_share", "1%");
+
+pub(super) struct VisitPlan {
+    /// In the current folder, so that paths stay as they were typed.
+    file: String,
+    /// `extends` and `remove`, if the system is a plan's.
+    base: String,
+    /// The name, and the system of a Compose file.
+    system: String,
+    /// The user's own come last.
+    set: Vec<Setting>,
+}
+
+impl VisitPlan {
+    pub fn refuse_url(target: &str) -> CliResult<()> {
+        if target.contains("://") { Err(usage(RUNNING_SERVER)) } else { Ok(()) }
+    }
+
+    pub fn new(target: &str, har: &str, visit: &RecordedVisit, user_set: &[Setting]) -> CliResult<VisitPlan> {
+        let stem = free_stem(har);
+        let mut plan =
+            VisitPlan { file: format!("{stem}.toml"), base: String::new(), system: String::new(), set: Vec::new() };
+        let mut objectives = Vec::from_iter(user_set.iter().map(|(key, _)| key.clone()));
+        if is_compose_file(target) {
+            let here = format!("\"{}/", std::env::current_dir().unwrap_or_default().display());
+            plan.system = from_compose_file(target)?.replace(&here, "\"");
+        } else {
+            objectives.extend(plan.extend(target)?);
+        }
+        plan.add(DEFAULTS);
+        plan.add(Some(USUAL_LATENCY).filter(|_| !objectives.iter().any(|key| is_latency(key))));
+        plan.add(Some(USUAL_ERRORS).filter(|(usual, _)| !objectives.iter().any(|key| key == usual)));
+        let recorded = visit.workload(&VisitChanges::default());
+        plan.add_credentials(&format!("{stem}.secrets.jsonl"), &recorded.credentials)?;
+
+        let read = |plan: &VisitPlan| CliResult::Ok(plan.with(&recorded.workload, user_set)?.read(1)?);
+        plan.isolate(&read(&plan)?, har)?;
+        if !has_no_route_out(&read(&plan)?) {
+            return Err(usage(
+                "with `--har` the services must have no route out; leave `testbed` and `system.offline` out",
+            ));
+        }
+        plan.set.extend_from_slice(user_set);
+        Ok(plan)
+    }
+
+    /// Takes the system of a plan. Returns the objectives that stay.
+    fn extend(&mut self, target: &str) -> CliResult<Vec<String>> {
+        let (name, text) = crate::run::plan_text(target)?;
+        let document = run::REGISTRY.parse_document(&name, &text).map_err(RunError::Plan)?;
+        let objectives =
+            document.root().section("objectives").keys().into_iter().map(|key| format!("objectives.{key}"));
+        let (kept, others): (Vec<_>, Vec<_>) = objectives.partition(|key| is_latency(key) || key == USUAL_ERRORS.0);
+        let removed =
+            Vec::from_iter(REPLACED.into_iter().filter(|part| document.has(part)).map(String::from).chain(others));
+        self.base = format!("extends = {}\n", string(target));
+        self.base.extend((!removed.is_empty()).then(|| format!("remove = {}\n", list(&removed))));
+        Ok(kept)
+    }
+
+    fn add<'a>(&mut self, settings: impl IntoIterator<Item = (&'a str, &'a str)>) {
+        self.set.extend(settings.into_iter().map(|(key, value)| (key.into(), value.into())));
+    }
+
+    /// The passwords of the recording go into a file that only the user can read.
+    fn add_credentials(&mut self, file: &str, credentials: &[(String, String)]) -> CliResult<()> {
+        if credentials.is_empty() {
+            return Ok(());
+        }
+        let row = serde_json::Value::from_iter(credentials.iter().cloned());
+        let _ = fs::remove_file(file);
+        let created = OpenOptions::new().write(true).create_new(true).mode(0o600).open(file);
+        created.and_then(|mut out| writeln!(out, "{row}")).map_err(|error| unwritable(Path::new(file), error))?;
+        let columns = Vec::from_iter(credentials.iter().map(|(name, _)| name));
+        let data = format!("{{ file = {}, share = true, secret = {} }}", string(file), list(&columns));
+        self.add([("workload.data.recorded", &*data)]);
+        Ok(())
+    }
+
+    /// Cuts the routes out, and aims the load at the service that was recorded.
+    fn isolate(&mut self, read: &RunPlan, har: &str) -> CliResult<()> {
+        if matches!(read.system.info().launch, sut::Launch::Attached(_)) || read.testbed == ssh_backend::BACKEND.name {
+            return Err(usage(RUNNING_SERVER));
+        }
+        let Some(system) = ComposeSystem::from_deployment(&*read.system.deployment) else {
+            self.add([("testbed", "namespaces")]);
+            return Ok(());
+        };
+        self.add([("testbed", "compose"), ("system.offline", "true")]);
+        let origins = explore::recorded_origins(&[har.into()]).map_err(|why| Exit::BadData.error(why))?;
+        if let Some(port) = origins.first().and_then(|origin| published_port(read, origin)) {
+            let endpoint = list(&[format!("{}:{}", port.service, port.target)]);
+            self.add([("system.services", &*list(&system.selection.nodes)), ("system.endpoints", &endpoint)]);
+        }
+        Ok(())
+    }
+
+    pub fn with(&self, workload: &str, set: &[Setting]) -> CliResult<PlanText> {
+        Ok(PlanText::new(self.file.clone(), self.text(workload, set)?))
+    }
+
+    pub fn save(&self, workload: &str, set: &[Setting]) -> CliResult<PlanText> {
+        let text = self.text(workload, set)?;
+        fs::write(&self.file, &text).map_err(|error| unwritable(Path::new(&self.file), error))?;
+        Ok(PlanText::new(self.file.clone(), text))
+    }
+
+    fn text(&self, workload: &str, set: &[Setting]) -> CliResult<String> {
+        let mut document =
+            Document::parse(&self.file, &format!("{}{workload}", self.system)).map_err(RunError::Plan)?;
+        self.set.iter().chain(set).try_for_each(|(key, value)| document.set(key, value)).map_err(RunError::Plan)?;
+        Ok(format!("{FIRST_LINE}{}{}", self.base, document.effective()))
+    }
+}
+
+fn is_latency(key: &str) -> bool {
+    key.strip_prefix("objectives.p").is_some_and(|rest| rest.starts_with(char::is_numeric))
+}
+
+fn has_no_route_out(plan: &RunPlan) -> bool {
+    match ComposeSystem::from_deployment(&*plan.system.deployment) {
+        Some(system) => system.is_offline,
+        None => plan.testbed == "namespaces",
+    }
+}
+
+/// `walk-load` for `walk.har`, or with a number if that plan is the user's.
+fn free_stem(har: &str) -> String {
+    let stem = format!("{}-load", Path::new(har).file_stem().unwrap_or_default().to_string_lossy());
+    let is_free = |stem: &String| {
+        let file = format!("{stem}.toml");
+        !Path::new(&file).exists() || fs::read_to_string(file).is_ok_and(|text| text.starts_with(FIRST_LINE))
+    };
+    let numbered = (2..).map(|number| format!("{stem}-{number}"));
+    std::iter::once(stem.clone()).chain(numbered).find(is_free).expect("numbers never run out")
+}
