@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base::units::{parse_duration, parse_rate, show_duration};
 use clap::Args;
-use measure::capacity::{Capacity, CapacitySearch, RateAttempt, RateOutcome, WIDTH};
+use measure::capacity::{Capacity, CapacitySearch, RateAttempt, RateOutcome};
 use report::{Bottleneck, show_rate};
 use run::capacity::{CapacityPlan, RefusedStep, VisitLoad};
 use run::{PlanText, RunError, RunSeries, Stop};
@@ -363,9 +363,7 @@ fn bracket(found: &Capacity) -> String {
     match (found.passed, found.failed) {
         (Some(passed), Some(failed)) => {
             let width = failed / passed - 1.0;
-            let remark = if width > WIDTH { ": runs differ too much to say more" } else { "" };
-            let remark = if found.undecided.is_some() { "" } else { remark };
-            format!("{} passed, {} failed ({:.0} % apart{remark})", show_rate(passed), show_rate(failed), width * 100.0)
+            format!("{} passed, {} failed ({:.0} % apart)", show_rate(passed), show_rate(failed), width * 100.0)
         }
         (Some(passed), None) => format!("at least {}; no rate failed", show_rate(passed)),
         (None, Some(failed)) => format!("below {}; no rate passed", show_rate(failed)),

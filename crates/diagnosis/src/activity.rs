@@ -89,6 +89,9 @@ pub(crate) struct CallActivity {
     pub open_seconds: f64,
     /// The whole time of the answered ones.
     pub answered_seconds: f64,
+    /// The part of that after the first line of their replies.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub body_seconds: f64,
     /// The time of the last one that found its server idle.
     pub unqueued_seconds: Option<f64>,
     /// Those that had their server to themselves.
@@ -123,6 +126,7 @@ impl CallActivity {
         self.abandoned_seconds += factor * other.abandoned_seconds;
         self.open_seconds += factor * other.open_seconds;
         self.answered_seconds += factor * other.answered_seconds;
+        self.body_seconds += factor * other.body_seconds;
         self.held_seconds += factor * other.held_seconds;
         add_times(&mut self.held_during, &other.held_during, factor);
     }

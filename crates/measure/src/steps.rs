@@ -67,7 +67,8 @@ pub fn steps(
 impl StepMetrics {
     pub(crate) fn count(&mut self, operation: &Operation) {
         self.outcomes.count(operation);
-        self.unexpected += u64::from(operation.completion.is_answer() && operation.completion.error == ErrorKind::Unexpected);
+        self.unexpected +=
+            u64::from(operation.completion.is_answer() && operation.completion.error == ErrorKind::Unexpected);
         self.latency.record_latency(latency(operation));
     }
 }

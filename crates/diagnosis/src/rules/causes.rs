@@ -11,6 +11,8 @@ const MIN_REPEATS: f64 = 5.0;
 pub(super) const MAIN_SHARE: f64 = 0.4;
 /// About what sending a call and reading its answer cost in an interpreter.
 const CPU_SECONDS_PER_CALL: f64 = 0.000_3;
+/// Linux delays an ACK by at least 40 ms, and Nagle's algorithm holds a second write back until it comes.
+const DELAYED_ACK: std::ops::Range<f64> = 0.035..0.048;
 /// The name that the decoders give a login.
 const LOGIN: &str = "login";
 
@@ -60,6 +62,11 @@ pub(super) fn longest_call(load: &LoadSummary, link: &LinkSummary) -> Cause {
     let Some(call) = link.longest_call() else { return unseen() };
     repetition(load, link, call).unwrap_or_else(|| {
         let [name, to] = [&call.name, &link.to].map(|name| quoted(name));
+        if DELAYED_ACK.contains(&call.body_seconds) && call.body_seconds >= MAIN_SHARE * call.answered_seconds {
+            let late = time(call.body_seconds);
+            let sentence = format!("The body of {name} comes {late} after its head, as long as a delayed ACK takes.");
+            return Cause::with_call(&call.name, sentence).with_remedy(remedies::NO_DELAY);
+        }
         let sentence = format!("Most time goes to {name}, for which {to} takes {}.", time(call.answered_seconds));
         Cause { remedy: remedies::of_statement(link, call), ..Cause::with_call(&call.name, sentence) }
     })

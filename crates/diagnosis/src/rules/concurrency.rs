@@ -86,7 +86,9 @@ pub(super) fn workers(suspect: &Suspect<'_>) -> Option<Bottleneck> {
         suspect.label(),
         counted(at_once, "request")
     );
-    let mut found = suspect.bottleneck(BottleneckKind::Workers, limit, causes::of_waiting(suspect, at_once));
+    let mut cause = causes::of_waiting(suspect, at_once);
+    cause.remedy = cause.remedy.or((at_once < 1.5).then_some(remedies::ONE_WORKER));
+    let mut found = suspect.bottleneck(BottleneckKind::Workers, limit, cause);
     found.figures.push(format!(
         "{} requests lie unread, while {} uses {} processors",
         show_amount(node.unread),
@@ -120,8 +122,12 @@ pub(super) fn inside(suspect: &Suspect<'_>) -> Option<Bottleneck> {
         };
         suspect.bottleneck(BottleneckKind::Concurrency, limit, cause)
     } else {
-        let limit = format!("Requests wait {place} {}.", suspect.label());
-        suspect.bottleneck(BottleneckKind::Unknown, limit, Cause::without_call("assize does not know what for."))
+        let limit = format!("Requests wait {place} {}, and assize does not know what for.", suspect.label());
+        let cause = format!(
+            "It answers {} a second, far fewer than one worker could. Look for a rate limit, also in the clients that it uses.",
+            show_amount(demand.rate)
+        );
+        suspect.bottleneck(BottleneckKind::Unknown, limit, Cause::without_call(cause))
     };
     found.is_weak = true;
     found.figures.push(format!(

@@ -51,9 +51,23 @@ pub(super) fn without_holder(suspect: &Suspect<'_>) -> Option<Bottleneck> {
             let held = time(call.holders / call.rate);
             Cause::with_call(&call.name, format!("Transactions stay open for {held} after {}.", quoted(&call.name)))
         }
-        None => Cause::without_call("Who holds it was not seen."),
+        None => long_statement(suspect, statement).unwrap_or(Cause::without_call("Who holds it was not seen.")),
     };
     Some(Bottleneck { is_weak: true, ..describe(suspect, statement, cause) })
+}
+
+/// One that runs meanwhile, is long also without a queue, and lasts as long as the others wait.
+fn long_statement(suspect: &Suspect<'_>, waiting: &CallSummary) -> Option<Cause> {
+    let links = suspect.load.links_to(suspect.name);
+    let calls = links.flat_map(|link| link.calls.iter().map(move |call| (link, call)));
+    let may_hold = |call: &CallSummary| {
+        let is_long = call.slowdown() < QUEUEING_FACTOR && call.seconds() >= waiting.seconds();
+        is_long && call.in_flight >= MIN_HOLDERS / 2.0
+    };
+    let (link, call) = largest(calls.filter(|(_, call)| may_hold(call)), |(_, call)| call.in_flight)?;
+    let sentence =
+        format!("Meanwhile {} runs {}, for {}.", quoted(&link.from), quoted(&call.name), time(call.seconds()));
+    Some(Cause::with_call(&call.name, sentence).with_remedy(remedies::OTHER_HOLDER))
 }
 
 fn sleeping_statement<'a>(suspect: &Suspect<'a>) -> Option<(&'a LinkSummary, &'a CallSummary)> {

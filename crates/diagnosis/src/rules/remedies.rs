@@ -16,6 +16,11 @@ pub(super) const FEWER_CONNECTIONS: &str = "Use a pool that stays below its `max
 pub(super) const KEEP_CONNECTIONS: &str = "Keep the connections open, in a pool.";
 pub(super) const LARGER_HEAP: &str = "Give it a larger heap, or allocate and keep less.";
 pub(super) const MORE_PROCESSES: &str = "Make that work cheaper, or spread it over more processes.";
+pub(super) const NO_DELAY: &str = "Set `TCP_NODELAY` on the server's sockets, or write the head and the body at once.";
+pub(super) const ONE_WORKER: &str =
+    "If it has an event loop, that call blocks it: make the wait asynchronous. Otherwise give it more workers.";
+pub(super) const OTHER_HOLDER: &str =
+    "Run that statement less often, in smaller parts, or in a form with a weaker lock, such as `CONCURRENTLY`.";
 pub(super) const RAISE_QUOTA: &str = "Raise that limit (`cpus` in Compose), or make a request compute less.";
 pub(super) const SPREAD_READS: &str = "Send reads to the replicas, or spread the data more evenly.";
 

@@ -242,6 +242,23 @@ const EXAMPLES: &[Example] = &[
         serve_at_once(load, 2.0);
         load.pattern = Some(LoadPattern::Bursts { every: 5.0, peak_rate: 30.0, mean_rate: 6.0 });
     }),
+    ("a long statement of another service", |load| {
+        queue_in_database(load);
+        load.links.push(link("nightly", "db", Postgres, call("REFRESH MATERIALIZED VIEW sales", 0.25, 3.0, 0.75)));
+    }),
+    ("a body that waits for an ACK", |load| {
+        keep_up(load);
+        load.links[APP].calls[0] = call("POST /orders", 10.0, 0.05, 0.5);
+        load.links[PROVIDER].calls[0] = CallSummary { body_seconds: 0.042, ..call("POST /charges", 10.0, 0.044, 0.44) };
+    }),
+    ("a rate limit", |load| {
+        load.links.truncate(PROVIDER);
+        load.links[APP].calls[0].unloaded = 0.01;
+    }),
+    ("a blocked event loop", |load| {
+        load.links.truncate(PROVIDER);
+        serve_at_once(load, 1.0);
+    }),
     ("a late generator", |load| load.clients.lateness = 2.5),
     ("too few clients", |load| {
         load.clients.service = 0.2;
@@ -406,6 +423,23 @@ fn each_example_has_its_bottleneck() {
           The load comes in bursts, about every 5.00 s: 30 requests a second, against 6.0 on average.
           Spread the bursts, for example with jitter, or plan for their peak.
           Raise its number of workers or threads, add replicas, or shorten that wait.
+        a long statement of another service: Lock, weak
+          Requests wait for a lock in `db`, at `UPDATE stock`.
+          Meanwhile `nightly` runs `REFRESH MATERIALIZED VIEW sales`, for 3.00 s.
+          Run that statement less often, in smaller parts, or in a form with a weaker lock, such as `CONCURRENTLY`.
+        a body that waits for an ACK: Dependency
+          Requests wait for `provider`, which is slow also without a queue.
+          The body of `POST /charges` comes 42.0 ms after its head, as long as a delayed ACK takes.
+          Set `TCP_NODELAY` on the server's sockets, or write the head and the body at once.
+        a rate limit: Unknown, weak
+          Requests wait inside `app`, and assize does not know what for.
+          It answers 10 a second, far fewer than one worker could.
+          Look for a rate limit, also in the clients that it uses.
+        a blocked event loop: Workers
+          Requests wait for a worker of `app`, which serves 1 request at once.
+          `POST /orders` takes 100 % of its time, 200 ms a call without a queue.
+          If it has an event loop, that call blocks it: make the wait asynchronous.
+          Otherwise give it more workers.
         a late generator: Generator
           The load generator is the limit, not the system.
           It sends requests 2.50 s late; give it more processors or threads, or use load agents.

@@ -54,6 +54,8 @@ pub(crate) struct CallSummary {
     pub in_flight: f64,
     /// The time of an answered one.
     pub answered_seconds: f64,
+    /// The part of that after the first line of its reply.
+    pub body_seconds: f64,
     /// Its time without a queue.
     pub unloaded: f64,
     /// The part of that in which its server waits for no other, if that was seen.
@@ -186,6 +188,7 @@ fn summarize_call(name: &str, heavy: &CallActivity, over_time: &[&CallActivity])
         growth: 0.0,
         in_flight: heavy.open_seconds,
         answered_seconds: ratio(heavy.answered_seconds, heavy.answered),
+        body_seconds: ratio(heavy.body_seconds, heavy.answered),
         unloaded: when_alone.or(means.chain(when_first).reduce(f64::min)).unwrap_or(0.0),
         own: lower_median(alone.map(|it| it.own_seconds / it.alone)),
         holders: heavy.held_seconds,

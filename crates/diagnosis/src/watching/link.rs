@@ -83,6 +83,7 @@ impl LinkMeter {
         counts.open_seconds += now - reply.begun.max(interval_start);
         counts.answered += 1.0;
         counts.answered_seconds += seconds;
+        counts.body_seconds += now - reply.begun;
         if reply.found_server_idle {
             counts.unqueued_seconds = Some(seconds);
         }

@@ -70,6 +70,8 @@ pub(crate) struct LearntStep {
     pub numbers: Vec<LimitingNumber>,
     /// Whether it only stores what it sends, in rows that were there.
     pub is_edit: bool,
+    /// Whether its response has only the id of a job, whose outcome the client then asks for.
+    pub starts_job: bool,
     /// Whether it sends a token that may be for one use.
     pub is_single_use: bool,
     /// The pages that show its rows, and are read beside it.
@@ -231,6 +233,7 @@ impl RecordingFile {
                 ("awaited", step.is_awaited),
                 ("cumulative", step.is_cumulative),
                 ("edit", step.is_edit),
+                ("job", step.starts_job),
                 ("single_use", step.is_single_use),
             ];
             out.0.extend(flags.iter().filter(|(_, is_set)| *is_set).map(|(key, _)| format!("{key} = true\n")));
@@ -264,6 +267,7 @@ fn read_step(table: &Table<'_>) -> Option<(usize, LearntStep)> {
         is_cumulative: table.get("cumulative").unwrap_or(false),
         numbers: table.tables("number").iter().filter_map(LimitingNumber::read).collect(),
         is_edit: table.get("edit").unwrap_or(false),
+        starts_job: table.get("job").unwrap_or(false),
         is_single_use: table.get("single_use").unwrap_or(false),
         readers: indices("readers"),
     };

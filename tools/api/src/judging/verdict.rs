@@ -26,6 +26,8 @@ pub(crate) struct Rules {
     pub precondition: Precondition,
     /// Whether a request may be refused for good after a failed try, as one with a token for one use is.
     pub may_stay_refused: bool,
+    /// Whether a request only starts a job, so that its success promises nothing yet.
+    pub starts_job: bool,
     /// The fields that the API file says the requests change. With faults, only their effect counts.
     /// Without a list, every field does.
     pub changes: Option<Vec<String>>,
@@ -119,9 +121,14 @@ impl Judge<'_> {
     }
 
     fn check_race(&self, trial: &Execution) -> Checked {
-        let is_single_use = self.rules.precondition == Precondition::SingleUse;
-        let is_unserved = |it: &ApiResponse| it.is_inconclusive() && !(is_single_use && it.meaning == 401);
-        if trial.responses.iter().any(is_unserved) {
+        // A used token is refused so, and a reader whose account the write changes.
+        let may_be_unauthorized = |index| {
+            self.rules.precondition == Precondition::SingleUse || self.rules.kind == TestKind::BesideRead(index)
+        };
+        let is_unserved = |(index, it): (usize, &ApiResponse)| {
+            it.is_inconclusive() && !(it.meaning == 401 && may_be_unauthorized(index))
+        };
+        if trial.responses.iter().enumerate().any(is_unserved) {
             return Err(Verdict::Undecided(NOT_SERVED));
         }
         let whole_orders = self.rules.kind.whole_orders();
@@ -178,7 +185,7 @@ impl Judge<'_> {
 
     fn check_acknowledgements(&self, trial: &Execution) -> Checked {
         let Rules { kind, style, precondition, .. } = *self.rules;
-        if matches!(kind, TestKind::BesideRead(_)) {
+        if matches!(kind, TestKind::BesideRead(_)) || self.rules.starts_job {
             return Ok(());
         }
         // RFC 9110, 13.1.1, allows success if the same change has been made already.

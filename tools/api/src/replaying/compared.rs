@@ -68,6 +68,19 @@ impl Behaviour<'_> {
         counters.map(|(column, _)| column).collect()
     }
 
+    /// The columns of the tables that change when a service is read which gets no write, as a mail catcher marks a
+    /// mail. Their sizes and ids differ by chance, so only the number of their rows counts.
+    pub fn columns_of_inboxes(&self, replay: &Replay) -> BTreeSet<String> {
+        let steps = &replay.recording.steps;
+        let with_writes = BTreeSet::from_iter(steps.iter().filter(|step| !step.is_read).map(|step| step.host()));
+        let of_inboxes = self.watched.steps.iter().zip(steps).filter(|(_, step)| !with_writes.contains(step.host()));
+        let marked = of_inboxes.flat_map(|(step, _)| &step.early_changes[0]).filter(|change| change.before.is_some());
+        let columns = |change: &RowChange| {
+            Vec::from_iter(change.after.iter().flatten().map(|(column, _)| format!("{}.{column}", change.table)))
+        };
+        if with_writes.is_empty() { BTreeSet::new() } else { marked.flat_map(columns).collect() }
+    }
+
     /// The patterns of the keys that requests read, that only writes change, and that do not expire. The keys
     /// of a cache or a session fail one of these, and a queue is read by its worker.
     pub fn keys(&self) -> Vec<String> {

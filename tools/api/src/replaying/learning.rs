@@ -57,6 +57,7 @@ pub(crate) async fn learn(replay: &mut Replay, keeps_ignored: bool, ledger: &mut
     single_use::assign(replay, watched);
     if replay.file.undo {
         assign_readers(replay, watched);
+        assign_jobs(replay, watched);
         quantities::assign(replay, watched).await?;
     }
     leave_out(replay, watched, ledger);
@@ -94,7 +95,8 @@ fn choose_compared(replay: &mut Replay, watched: &WatchedReplay, login_steps: &B
     if !keeps_ignored {
         replay.file.ignore = behaviour.ignored(replay);
         let counters = behaviour.counters_of_pages(replay);
-        replay.file.ignore.extend(counters);
+        let of_inboxes = behaviour.columns_of_inboxes(replay);
+        replay.file.ignore.extend(counters.into_iter().chain(of_inboxes));
     }
     replay.file.keys = behaviour.keys();
     replay.file.keys.retain(|pattern| !replay.file.ignore.contains(pattern));
@@ -198,10 +200,16 @@ fn assign_roles(replay: &mut Replay, watched: &[WatchedStep], login_steps: &BTre
 /// If a step creates an account, the fields that name it.
 fn sign_up_fields(replay: &Replay, step: &WatchedStep, index: usize) -> Vec<String> {
     let recorded = &replay.recording.steps[index];
-    if !recorded.has_password || !step.outcome.is_as_recorded {
+    if recorded.is_read || !step.outcome.is_as_recorded {
         return Vec::new();
     }
     let mut fields = second_user::account_fields(recorded);
+    if !recorded.has_password {
+        // The password is chosen later, as after a link in a mail.
+        let logins = replay.recording.steps[index..].iter().filter(|later| second_user::has_only_credentials(later));
+        let names = BTreeSet::from_iter(logins.flat_map(second_user::account_fields).map(|(_, name)| name));
+        fields.retain(|(_, value)| names.contains(value) && replay.recording.inventor_of(value) == Some(index));
+    }
     // A login service may keep its accounts where we see no rows.
     if replay.file.undo && !step.activity.changes.is_empty() {
         let inserts =
@@ -261,6 +269,19 @@ fn assign_readers(replay: &mut Replay, watched: &[WatchedStep]) {
         let pages = (index + 1..steps.len()).take(MAX_DISTANCE).filter(works_before).filter(shows_rows);
         let readers = pages.filter(|page| seen.insert(endpoint_of(&steps[*page].name))).take(MAX_READERS).collect();
         replay.file.step_mut(index).readers = readers;
+    }
+}
+
+/// A write starts a job if the next step reads by an id from its response, and no row has that id.
+fn assign_jobs(replay: &mut Replay, watched: &[WatchedStep]) {
+    for index in Vec::from_iter(replay.file.writes()) {
+        let Some(next) = watched.get(index + 1).filter(|_| replay.recording.steps[index + 1].is_read) else { continue };
+        let ids = Vec::from_iter(next.outcome.sent.received_ids.iter().filter(|(source, _)| *source == index));
+        let changes = watched[index].activity.changes.iter().filter(|it| replay.row_reader().is_compared(it));
+        let cells = Vec::from_iter(changes.flat_map(|it| it.after.iter().flatten()).map(|(_, cell)| plain_text(cell)));
+        let is_stored = ids.iter().any(|(_, id)| cells.iter().any(|cell| cell.contains(id)));
+        replay.file.step_mut(index).starts_job =
+            !ids.is_empty() && !is_stored && replay.file.step(index + 1).is_awaited;
     }
 }
 

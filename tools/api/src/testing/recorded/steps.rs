@@ -179,6 +179,7 @@ impl StepTest<'_> {
             precondition: if is_single_use { Precondition::SingleUse } else { Precondition::Unknown },
             style: AnswerStyle::Recorded,
             may_stay_refused: true,
+            starts_job: self.steps.iter().any(|id| file.step(id.index).starts_job),
             shown_tables: pages.flat_map(|(_, page)| page.tables.iter().cloned()).collect(),
             ..Rules::default()
         };
