@@ -75,7 +75,8 @@ fn calls(load: &ObservedLoad<'_>, levels: &LoadLevels, answer_rate: f64) -> Vec<
     let was_answered = |call: &&CallActivity| call.answered > 0.0;
     let mut rows = Vec::new();
     for (key @ (from, to, _), link) in sum_links(load, &levels.all) {
-        for (name, call) in &link.calls {
+        // An endless response is no call.
+        for (name, call) in link.calls.iter().filter(|(_, call)| call.sent + call.answered > 0.0) {
             let [light, heavy] = [&light, &heavy].map(|links| links.get(&key).and_then(|link| link.calls.get(name)));
             rows.push(CallLoad {
                 from: from.into(),

@@ -154,7 +154,7 @@ impl CapacityPlan {
         let length = micros(self.length_of_run(rate, search.is_confirming()));
         let mut set = vec![("load".into(), self.load_section(rate)), ("phases.load".into(), length)];
         if let Some(visit) = &self.visit {
-            set.extend(visit.settings(rate));
+            set.extend(visit.settings(rate).into_iter().filter(|(key, _)| !self.plan.overrides(key)));
             // A long run that cannot pass any more would only cost time.
             if search.is_confirming() && self.wanted_rate().is_none() {
                 set.push(("objectives.stop_early".into(), "true".into()));

@@ -28,6 +28,10 @@ impl PlanText {
         plan
     }
 
+    pub(crate) fn overrides(&self, key: &str) -> bool {
+        self.set.iter().any(|(known, _)| known == key)
+    }
+
     /// Reads it with this seed.
     pub fn read(&self, seed: u64) -> Result<RunPlan, RunError> {
         let source = PlanSource { name: &self.name, text: &self.text, set: &self.set, seed: Some(seed) };

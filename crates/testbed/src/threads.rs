@@ -29,8 +29,8 @@ struct SampledNode {
     sampled_at: Option<Instant>,
     /// The process and the id of each thread that was runnable or blocked.
     awake: BTreeSet<(u32, u32)>,
-    /// Those of one of its processes, with the id of that.
-    groups: Option<(u32, ControlGroups)>,
+    /// Those of its busiest process.
+    groups: ControlGroups,
 }
 
 impl ThreadSampler {
@@ -64,18 +64,11 @@ impl SampledNode {
         let cpu_before = self.account.cpu();
         let wait_before = self.account.wait();
         self.account.update(processes);
-        // A command may move its child into a group of its own, so a descendant is preferred.
-        if self.groups.as_ref().is_none_or(|(pid, _)| processes.iter().all(|it| it.pid != *pid)) {
-            let pid = processes.last()?.pid;
-            self.groups = Some((pid, ControlGroups::of_process(pid)));
-        }
         let mut sample = NodeSample::default();
         sample.seconds = self.sampled_at.replace(Instant::now())?.elapsed().as_secs_f64();
         sample.cpu = (self.account.cpu() - cpu_before).as_secs_f64();
         sample.processor_wait = (self.account.wait() - wait_before).as_secs_f64();
 
-        let groups = &mut self.groups.as_mut()?.1;
-        sample.group = groups.take_counters();
         let active = self.account.active_processes();
         let threads = active.iter().flat_map(|process| process.threads.iter().map(|(id, time)| (*time, *id)));
         if let Some((time, thread)) = threads.max() {
@@ -85,7 +78,10 @@ impl SampledNode {
         if let Some(busiest) = active.iter().max_by_key(|process| process.cpu) {
             sample.busiest_process = busiest.cpu.as_secs_f64();
             sample.program = program(busiest.pid);
-            sample.cpu_limit = allowed_processors(busiest.pid).into_iter().chain(groups.processors()).reduce(f64::min);
+            self.groups.follow(busiest.pid);
+            sample.group = self.groups.take_counters();
+            let limits = allowed_processors(busiest.pid).into_iter().chain(self.groups.processors());
+            sample.cpu_limit = limits.reduce(f64::min);
         }
 
         // A thread that slept and has not run since is still asleep.

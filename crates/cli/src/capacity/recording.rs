@@ -90,7 +90,7 @@ impl Replayer<'_> {
         let load = format!(r#"{{ profile = "closed", processes = 1, iterations = {} }}"#, visits.len());
         let set =
             [("load", &*load), ("phases.load", MAX_TIME_OF_REPLAYS), ("phases.warmup", "0s"), ("objectives", "{}")];
-        let plan = self.plan.with(&self.visit.replays(visits).workload, &[])?.with(set);
+        let plan = self.plan.with(&self.visit.replays(visits).workload)?.with(set);
         let results = self.series.run(&plan, self.rounds)?;
         crate::run::show_node_exit(&results);
         self.rounds += 1;
@@ -119,6 +119,7 @@ impl Replayer<'_> {
         let (what, reason, help) = match refusal {
             VisitRefusal::WorksOnce(reason) => ("the visit works only once", reason, ADD_DATA),
             VisitRefusal::DoesNotReplay(reason) => ("the recording does not replay", reason, FIX_REPLAY),
+            _ => return Exit::Unknown.error("the recording gives no load"),
         };
         Exit::Unknown.error(format!("{what}: {}\n{help}\nThe run is {}", printable(reason), self.folder))
     }

@@ -23,7 +23,8 @@ const RUNNING_SERVER: &str = "a recording is never replayed on a running server:
 const FIRST_LINE: &str = "# Written by `assize capacity`, which replaces this file unless you remove this line.\n";
 
 /// The visits take the place of these parts of a plan.
-const REPLACED: [&str; 8] = ["load", "workload", "client", "phases", "tests", "tasks", "admin", "faults"];
+const REPLACED: [&str; 10] =
+    ["load", "workload", "client", "api", "check", "phases", "tests", "tasks", "admin", "faults"];
 const DEFAULTS: [(&str, &str); 4] =
     [("client.timeout", "10s"), ("load.rate", "1/s"), ("load.graceful_stop", "2s"), ("phases.settle", "0s")];
 const USUAL_LATENCY: (&str, &str) = ("objectives.p95", "1s");
@@ -36,8 +37,9 @@ pub(super) struct VisitPlan {
     base: String,
     /// The name, and the system of a Compose file.
     system: String,
-    /// The user's own come last.
     set: Vec<Setting>,
+    /// These come last.
+    user_set: Vec<Setting>,
 }
 
 impl VisitPlan {
@@ -47,8 +49,13 @@ impl VisitPlan {
 
     pub fn new(target: &str, har: &str, visit: &RecordedVisit, user_set: &[Setting]) -> CliResult<VisitPlan> {
         let stem = free_stem(har);
-        let mut plan =
-            VisitPlan { file: format!("{stem}.toml"), base: String::new(), system: String::new(), set: Vec::new() };
+        let mut plan = VisitPlan {
+            file: format!("{stem}.toml"),
+            base: String::new(),
+            system: String::new(),
+            set: Vec::new(),
+            user_set: user_set.into(),
+        };
         let mut objectives = Vec::from_iter(user_set.iter().map(|(key, _)| key.clone()));
         if is_compose_file(target) {
             let here = format!("\"{}/", std::env::current_dir().unwrap_or_default().display());
@@ -62,14 +69,13 @@ impl VisitPlan {
         let recorded = visit.workload(&VisitChanges::default());
         plan.add_credentials(&format!("{stem}.secrets.jsonl"), &recorded.credentials)?;
 
-        let read = |plan: &VisitPlan| CliResult::Ok(plan.with(&recorded.workload, user_set)?.read(1)?);
+        let read = |plan: &VisitPlan| CliResult::Ok(plan.with(&recorded.workload)?.read(1)?);
         plan.isolate(&read(&plan)?, har)?;
         if !has_no_route_out(&read(&plan)?) {
             return Err(usage(
                 "with `--har` the services must have no route out; leave `testbed` and `system.offline` out",
             ));
         }
-        plan.set.extend_from_slice(user_set);
         Ok(plan)
     }
 
@@ -124,20 +130,22 @@ impl VisitPlan {
         Ok(())
     }
 
-    pub fn with(&self, workload: &str, set: &[Setting]) -> CliResult<PlanText> {
-        Ok(PlanText::new(self.file.clone(), self.text(workload, set)?))
+    pub fn with(&self, workload: &str) -> CliResult<PlanText> {
+        Ok(PlanText::new(self.file.clone(), self.text(workload, &[])?))
     }
 
     pub fn save(&self, workload: &str, set: &[Setting]) -> CliResult<PlanText> {
         let text = self.text(workload, set)?;
         fs::write(&self.file, &text).map_err(|error| unwritable(Path::new(&self.file), error))?;
-        Ok(PlanText::new(self.file.clone(), text))
+        // As overrides, the user's settings also win over those of the search.
+        Ok(PlanText::new(self.file.clone(), text).with(self.user_set.iter().cloned()))
     }
 
     fn text(&self, workload: &str, set: &[Setting]) -> CliResult<String> {
         let mut document =
             Document::parse(&self.file, &format!("{}{workload}", self.system)).map_err(RunError::Plan)?;
-        self.set.iter().chain(set).try_for_each(|(key, value)| document.set(key, value)).map_err(RunError::Plan)?;
+        let mut all = self.set.iter().chain(set).chain(&self.user_set);
+        all.try_for_each(|(key, value)| document.set(key, value)).map_err(RunError::Plan)?;
         Ok(format!("{FIRST_LINE}{}{}", self.base, document.effective()))
     }
 }

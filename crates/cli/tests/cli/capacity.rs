@@ -68,7 +68,8 @@ fn each_rate_is_measured_for_a_whole_visit() {
     bench.write("plan.toml", &plan);
     bench.assize(&["capacity", "plan.toml", "--each", "500ms", "--to", "1/s"]).says(&["a visit pauses for up to 2"]);
     let stored = std::fs::read_to_string(bench.path("runs/latest/plan.toml")).unwrap();
-    assert!(stored.contains(r#"warmup = "2000000us""#) && stored.contains(r#"load = "2000000us""#), "{stored}");
+    // The last run is the confirmation, which lasts four times as long.
+    assert!(stored.contains(r#"warmup = "2000000us""#) && stored.contains(r#"load = "8000000us""#), "{stored}");
 }
 
 #[test]

@@ -11,9 +11,11 @@ const MOUNT_POINT: &str = "/sys/fs/cgroup";
 /// Version 1 has a number near 2⁶³ in place of no limit.
 const NO_LIMIT: u64 = 1 << 60;
 
-/// Only groups with a limit are read again, so a node without any costs one file a sample.
+/// Of their counters, only the pressure and those of groups with a limit are read.
 #[derive(Default)]
 pub(super) struct ControlGroups {
+    /// As in `/proc/PID/cgroup`.
+    memberships: String,
     quotas: Vec<CpuQuota>,
     /// The folder of each group with a limit on memory, and that limit.
     memory_limits: Vec<(PathBuf, u64)>,
@@ -31,14 +33,17 @@ struct CpuQuota {
 }
 
 impl ControlGroups {
-    pub fn of_process(pid: u32) -> ControlGroups {
-        let memberships = fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
-        ControlGroups::open(Path::new(MOUNT_POINT), &memberships)
+    /// Changes to the groups of a process, if it has others and has not ended.
+    pub fn follow(&mut self, pid: u32) {
+        let memberships = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok();
+        if let Some(memberships) = memberships.filter(|it| !it.is_empty() && *it != self.memberships) {
+            *self = ControlGroups::open(Path::new(MOUNT_POINT), &memberships);
+        }
     }
 
     /// `memberships` has lines `ID:CONTROLLERS:PATH` (cgroups(7)). Version 2 names no controllers.
     fn open(mount_point: &Path, memberships: &str) -> ControlGroups {
-        let mut groups = ControlGroups::default();
+        let mut groups = ControlGroups { memberships: memberships.into(), ..ControlGroups::default() };
         for (controllers, own) in memberships.lines().filter_map(|line| line.split_once(':')?.1.split_once(':')) {
             let folder_of = |path: &Path| mount_point.join(controllers).join(path.strip_prefix("/").unwrap_or(path));
             for path in Path::new(own).ancestors() {

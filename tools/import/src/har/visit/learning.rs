@@ -26,6 +26,7 @@ impl StepFailure {
 
 /// Why a recording gives no load. Each has what its step has got.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum VisitRefusal {
     /// A step fails in the first replay.
     DoesNotReplay(String),
