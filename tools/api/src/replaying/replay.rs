@@ -31,7 +31,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(10);
 /// Between two polls. The pause doubles each time.
 const FIRST_POLL_PAUSE: Duration = Duration::from_millis(250);
 const MAX_POLL_PAUSE: Duration = Duration::from_secs(4);
-/// The trials take much virtual time, and access tokens often expire after five minutes.
+/// The trials take much virtual time, and access tokens often expire after five minutes. One that says so
+/// in `expires_in` is renewed after half of that time.
 const MAX_TOKEN_AGE: Duration = Duration::from_secs(120);
 /// For a rate limit that does not say how long it lasts.
 const USUAL_RATE_WINDOW: Duration = Duration::from_secs(60);
@@ -323,8 +324,11 @@ impl Replay {
     }
 
     pub fn old_login(&self, id: StepId) -> Option<StepId> {
-        let is_old =
-            |login: &StepId| self.users.logins.get(login).is_some_and(|at| *at + MAX_TOKEN_AGE < self.channel.now());
+        let is_old = |login: &StepId| {
+            let lifetime = self.recording.steps[login.index].response.json["expires_in"].as_u64();
+            let max_age = lifetime.map_or(MAX_TOKEN_AGE, |seconds| MAX_TOKEN_AGE.min(Duration::from_secs(seconds) / 2));
+            self.users.logins.get(login).is_some_and(|at| *at + max_age < self.channel.now())
+        };
         self.login_of(id).filter(is_old)
     }
 

@@ -100,8 +100,7 @@ impl RecordingSummary {
         if self.gaps().is_some() {
             let all = self.untested_writes.iter().filter(|write| write.is_accepted || write.reason.is_some());
             let names = Vec::from_iter(all.map(|write| write.name.clone()));
-            lines.push("to accept that, save this line as `api.toml`, and add `--har api.toml`:".into());
-            lines.push(format!("  untested = {}", plan::toml_text::list(&names)));
+            lines.extend(lines_that_accept(&names));
         }
         lines
     }
@@ -138,4 +137,16 @@ fn count_line(ledger: &TestLedger, tests: &[TestName], noun: &str) -> String {
     let tested = format!("tested {} of {} {noun}", tests.len() - others.values().sum::<usize>(), tests.len());
     let others = listed("the others", others.iter().map(|(why, count)| format!("{count} {why}")));
     Vec::from_iter([tested].into_iter().chain(others)).join("; ")
+}
+
+/// A terminal cuts a long line off, so then each name has its own.
+fn lines_that_accept(names: &[String]) -> Vec<String> {
+    const MAX_LINE_BYTES: usize = 300;
+    let advice = |what: &str| format!("to accept that, save {what} as `api.toml`, and add `--har api.toml`:");
+    let line = format!("  untested = {}", plan::toml_text::list(names));
+    if line.len() <= MAX_LINE_BYTES {
+        return vec![advice("this line"), line];
+    }
+    let items = names.iter().map(|name| format!("    {},", plan::toml_text::string(name)));
+    [advice("these lines"), "  untested = [".into()].into_iter().chain(items).chain(["  ]".into()]).collect()
 }
