@@ -44,7 +44,7 @@ impl RecordedVisit {
     /// Those of `replay`.
     pub fn learn<E>(
         &self,
-        replay: &mut dyn FnMut(&[VisitChanges]) -> Result<Vec<Option<StepFailure>>, E>,
+        replay: &mut impl FnMut(&[VisitChanges]) -> Result<Vec<Option<StepFailure>>, E>,
     ) -> Result<Result<VisitChanges, VisitRefusal>, E> {
         let mut known = VisitChanges::default();
         let mut identities = self.identities();

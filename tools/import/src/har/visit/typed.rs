@@ -74,8 +74,8 @@ fn fields(request: &HttpRequest) -> Pairs {
         Body::None | Body::File(_) => Pairs::new(),
     };
     fields.extend(request.headers.iter().filter(|(name, value)| is_correlated_header(name) && is_uuid(value)).cloned());
-    let segments = request.target.split('?').next().unwrap_or_default().split('/');
-    let last = segments.last().filter(|segment| request.method == "PUT" || is_uuid(segment));
+    let mut segments = request.target.split('?').next().unwrap_or_default().split('/');
+    let last = segments.next_back().filter(|segment| request.method == "PUT" || is_uuid(segment));
     fields.extend(last.map(|segment| ("the path".into(), segment.into())));
     fields
 }
