@@ -7,6 +7,7 @@ const ITEMS: &[(&str, &[&str])] = &[
     ("backends/compose/src/packets.rs", &["fn number_in("]),
     ("backends/virtual/src/environment.rs", &["const KEPT:", "fn inherited_variables("]),
     ("crates/run/src/expected_verdicts.rs", &["fn table<"]),
+    ("core/runner/src/backend/replicas/logs.rs", &["fn parse_entry("]),
     ("core/sut/src/init_output.rs", &["fn find("]),
     ("crates/testbed/src/namespaces/netlink.rs", &["fn attributes(", "fn take_value<"]),
     ("crates/testbed/src/nodes/footprint.rs", &["fn field("]),

@@ -17,7 +17,8 @@ pub const PROC: Target = (
     || texts(&["0100007F:1F90", "1 (a) b) S 0 1 1 0 -1 4 5 6 7 8 9 10 11 12 20 0 1 0 33 4", "Rss: 1 kB\na=1 2.5\n"]),
 );
 
-/// Shell commands, subnets, objectives of `assize load`, tables of verdicts, lock files and `.dockerignore`.
+/// Shell commands, subnets, objectives of `assize load`, tables of verdicts, lock files, `.dockerignore`, and
+/// the entries of a replica's log.
 pub const LINE: Target = (line, || {
     let lock = format!("{HEADER}\n{}  a\n", "0".repeat(64));
     texts(&["A=\"$A\" b '${C?}' >d; e\\ f | `g`", "10.0.0.0/24", "p99.9 <= 20ms", "file\tverdict\na\tvalid\n", &lock])
@@ -38,7 +39,7 @@ fn proc(text: &str) {
 fn line(input: &[u8]) {
     drop(read_lock(&scratch_file("lock", input)));
     with_text(input, |text| {
-        let _ = (simple_commands(text), inherited_variables(text));
+        let _ = (simple_commands(text), inherited_variables(text), parse_entry(text));
         let network = serde_json::json!({ "ipam": { "config": [{ "subnet": text }] } });
         let _ = compose_system::AddressPool::from_definition(&network);
         let _ = text.split_once(' ').map(|(name, output)| find(output, name));

@@ -183,6 +183,10 @@ impl Restartable for LocalCluster<'_> {
         }
         Some(self.readiness.remove(&node)?.finish(self.deployed))
     }
+
+    fn own_exit(&mut self, node: NodeId) -> Option<NodeExit> {
+        if self.leaders.is_down(node) { None } else { self.deployed.node_exit(node) }
+    }
 }
 
 impl FlowNetwork for LocalCluster<'_> {
@@ -235,6 +239,7 @@ impl LocalCluster<'_> {
             && !self.leaders.is_down(node)
             && !self.deployed.is_running(node)
             && let Some(exit) = self.deployed.node_exit(node)
+            && !self.system.info().restart_policy(node).covers(exit.is_success)
         {
             lock(self.hidden_exits).entry(node).or_insert(exit);
         }

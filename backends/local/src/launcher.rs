@@ -17,7 +17,9 @@ pub fn node_exit(exit: Exit, program: Option<&str>) -> NodeExit {
         Exit::Signal(signal) => Some(signal),
         Exit::Code(_) => None,
     };
-    NodeExit::new(exit.to_string(), signal).with_program(program)
+    let mut described = NodeExit::new(exit.to_string(), signal).with_program(program);
+    described.is_success = matches!(exit, Exit::Code(0));
+    described
 }
 
 /// Starts local processes. Call it from the clients' network namespace.

@@ -56,8 +56,8 @@ pub trait LocalNodes: Sync {
     /// Called after the last phase. Brings each node's log in the run folder up to date.
     fn finish(&self);
 
-    /// Describes how a node has ended without a fault. It is called after [`finish`](Self::finish), or once
-    /// [`is_running`](Self::is_running) has returned false.
+    /// Describes how a node has ended without a fault. It is called after [`finish`](Self::finish), once
+    /// [`is_running`](Self::is_running) has returned false, or at any time for a node with `system.restart`.
     fn unexpected_exit(&self, node: NodeId) -> Option<String>;
 
     /// That exit as data. The default has only its description to go by.

@@ -89,6 +89,10 @@ impl Administration for RemoteDeployment {
     fn read_replica(&self, node: NodeId, site: &Site) -> Option<NodeCall> {
         self.0.system.read_replica(node, site).filter(|call| matches!(call, NodeCall::Request(_)))
     }
+
+    fn read_replica_log(&self, node: NodeId, site: &Site) -> Option<NodeCall> {
+        self.0.system.read_replica_log(node, site).filter(|call| matches!(call, NodeCall::Request(_)))
+    }
 }
 
 pub(crate) fn poll_ready(nodes: &RemoteNodes, node: NodeId) -> Result<(), ProbeError> {

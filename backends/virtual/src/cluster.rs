@@ -295,7 +295,8 @@ impl<'a> VirtualCluster<'a> {
     pub(crate) fn has_failed_node(&self) -> bool {
         let has_usable_disk =
             |node| !self.failing.contains(&node) && !self.full.contains_key(&node) && !self.may_stop_on_damage(node);
-        let has_ended = |node| has_usable_disk(node) && !self.is_in_setup(node) && self.unexpected_exit(node).is_some();
+        let stays_down = |node| self.unexpected_exit(node).is_some() && !self.awaits_restart(node);
+        let has_ended = |node| has_usable_disk(node) && !self.is_in_setup(node) && stays_down(node);
         !self.hidden_exits.is_empty()
             || NodeId::all(self.running.len()).any(|node| has_ended(node) || self.crash(node).is_some())
     }
@@ -357,6 +358,11 @@ impl<'a> VirtualCluster<'a> {
         self.exit(node).filter(|_| !self.leaders.is_down(node))
     }
 
+    /// Whether a node has ended, and `system.restart` covers that.
+    fn awaits_restart(&self, node: NodeId) -> bool {
+        self.exit(node).is_some_and(|(_, exit)| self.system.info().restart_policy(node).covers(exit == Exit::Code(0)))
+    }
+
     /// Records a node's unexpected exit before a fault stops it or fails its disk, which would hide
     /// that exit. An exit during an earlier disk fault is expected.
     fn note_hidden_exit(&mut self, node: NodeId) {
@@ -365,6 +371,7 @@ impl<'a> VirtualCluster<'a> {
         if self.exit(node).is_some()
             && !self.leaders.is_down(node)
             && !in_disk_fault
+            && !self.awaits_restart(node)
             && !self.may_stop_on_damage(node)
             && !self.hidden_exits.contains_key(&node)
         {
@@ -654,6 +661,13 @@ impl Restartable for VirtualCluster<'_> {
         self.readiness.extend(result.is_none().then_some((node, pending)));
         result
     }
+
+    fn own_exit(&mut self, node: NodeId) -> Option<NodeExit> {
+        // A node that refuses damaged files would only refuse them again.
+        let is_own = !self.is_in_setup(node) && !self.may_stop_on_damage(node);
+        let (name, exit) = self.unexpected_exit(node).filter(|_| is_own)?;
+        Some(node_exit(exit).with_program(name.as_deref()))
+    }
 }
 
 impl EventSource for VirtualCluster<'_> {
@@ -691,7 +705,9 @@ fn node_exit(exit: Exit) -> NodeExit {
         Exit::Signal(signal) => Some(signal),
         Exit::Code(_) => None,
     };
-    NodeExit::new(describe_exit(exit), signal)
+    let mut described = NodeExit::new(describe_exit(exit), signal);
+    described.is_success = exit == Exit::Code(0);
+    described
 }
 
 /// Describes an exit status.

@@ -151,6 +151,9 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
         let Some((node, mut problem)) = self.livelock.check(world, expects_progress) else {
             return Ok(());
         };
+        if let Some(line) = runner::logs::repeated_line(&self.nodes.log(node)) {
+            problem = problem.with("line", line);
+        }
         problem.evidence.extend(world.thread_stacks(node.index()).into_iter().map(EvidenceLine::stack));
         drop(shared);
         self.nodes.give_up(node, problem);

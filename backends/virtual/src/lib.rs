@@ -215,7 +215,7 @@ const SECTION: Section = Section {
             "failover",
             "duration",
             "none",
-            "how long the system may take to fail over, which the `shortcuts` allow for; a search measures and sets it",
+            "how long the system may take to fail over, which the `shortcuts` and [waits for writes](moves.md#waits) allow for; a search measures and sets it",
         ),
         field(
             "found_with",

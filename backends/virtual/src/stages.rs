@@ -166,6 +166,13 @@ impl Stages for VirtualStages<'_, '_, '_> {
         run_state.wait_for(|nodes| call.poll(nodes)).map(Some)
     }
 
+    fn read_replica_log(&mut self, node: NodeId) -> Result<Option<Result<String, String>>, RunError> {
+        let run_state = &mut *self.run_state.borrow_mut();
+        let Some(call) = run_state.nodes.system.read_replica_log(node, run_state.nodes.site) else { return Ok(None) };
+        let mut call = PendingCall::new(&run_state.nodes, call);
+        run_state.wait_for(|nodes| call.poll(nodes)).map(Some)
+    }
+
     fn is_stopped(&self) -> bool {
         self.run_state.borrow().early_end.as_ref().is_some_and(|it| it.reason == Some(EndReason::NodeFailed))
     }

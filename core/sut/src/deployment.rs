@@ -14,6 +14,7 @@ use crate::layout::{Layout, PortSpec};
 use crate::node_call::NodeCall;
 use crate::node_start::{NodeProgram, NodeSetup, NodeSpec, StartContext};
 use crate::probe::{LeaderProbe, NodeStatus, Probe, ProbeError, ReadinessProbe};
+use crate::restart_policy::RestartPolicy;
 
 mod compat;
 
@@ -193,6 +194,11 @@ pub trait Administration {
     /// The call that lists a node's own copy of the data, with a key and its value on each line.
     /// `None` if the node is no replica.
     fn read_replica(&self, node: NodeId, site: &Site) -> Option<NodeCall>;
+
+    /// The call that lists the entries which a node has applied, as lines of `INDEX HASH`.
+    fn read_replica_log(&self, _node: NodeId, _site: &Site) -> Option<NodeCall> {
+        None
+    }
 }
 
 /// The properties of a deployment that do not depend on the backend.
@@ -285,6 +291,11 @@ impl DeploymentInfo {
         topology
     }
 
+    /// When a node of commands is started again. Containers have their own policies.
+    pub fn restart_policy(&self, node: NodeId) -> RestartPolicy {
+        self.role_of(node).map(|role| role.restart).unwrap_or_default()
+    }
+
     /// The role of a node, if the system has roles.
     pub fn role_of(&self, node: NodeId) -> Option<&Role> {
         self.roles.iter().find(|role| role.nodes.contains(&node.index()))
@@ -301,6 +312,8 @@ pub struct Role {
     pub nodes: Range<usize>,
     /// The values of `{vars.NAME}` on these nodes.
     pub vars: BTreeMap<String, String>,
+    /// When they are started again after they have ended by themselves.
+    pub restart: RestartPolicy,
 }
 
 /// Whether a run starts the nodes.

@@ -34,6 +34,7 @@ mod probe;
 mod process_group;
 pub mod proto_files;
 mod requirement;
+mod restart_policy;
 mod router;
 pub mod shell;
 mod shell_runner;
@@ -64,6 +65,7 @@ pub use probe::{
 };
 pub use process_group::ProcessGroup;
 pub use requirement::{REQUIREMENT_FIELDS, Requirement};
+pub use restart_policy::{RestartBackoff, RestartPolicy};
 pub use router::{LogSettings, MessageRecord, MessageRouter, MessageTrace, SentOperation, StdioProtocol};
 pub use shell_runner::{ShellOutput, run_shell};
 pub use system::{DriverKind, SYSTEM_SECTION, System, SystemKind, Transport};

@@ -84,6 +84,11 @@ impl System {
         self.deployment.as_administered()?.read_replica(node, site)
     }
 
+    /// The call that lists the entries which a node has applied, if the plan has one.
+    pub fn read_replica_log(&self, node: NodeId, site: &Site) -> Option<NodeCall> {
+        self.deployment.as_administered()?.read_replica_log(node, site)
+    }
+
     /// How its clients use TLS.
     pub fn tls(&self) -> &dyn ClientTls {
         self.driver.as_tls().unwrap_or(&self.driver)

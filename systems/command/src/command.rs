@@ -237,6 +237,11 @@ impl Administration for CommandSystem {
     fn read_replica(&self, node: NodeId, site: &Site) -> Option<NodeCall> {
         self.call(None, node, site)
     }
+
+    fn read_replica_log(&self, node: NodeId, site: &Site) -> Option<NodeCall> {
+        let fill = |command: &str| self.fill(command, node, site, None);
+        self.settings(node).probes.log_call(&Servers::new(self, site), node, &fill)
+    }
 }
 
 impl Lifecycle for CommandSystem {

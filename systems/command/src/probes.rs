@@ -23,6 +23,7 @@ pub struct NodeProbes {
     ready: Vec<Check>,
     leader: Option<Check>,
     replica: Option<Check>,
+    replica_log: Option<Check>,
     actions: BTreeMap<String, Check>,
 }
 
@@ -44,8 +45,9 @@ impl NodeProbes {
         let actions = system.table("actions").into_iter().flat_map(|table| {
             table.keys().into_iter().filter_map(move |name| Some((name.to_string(), read_check(&table, name)?)))
         });
-        let (ready, replica) = (read_checks(system, "ready"), read_check(system, "replica"));
-        NodeProbes { ready, leader, replica, actions: actions.collect() }
+        let ready = read_checks(system, "ready");
+        let (replica, replica_log) = read_replica(system);
+        NodeProbes { ready, leader, replica, replica_log, actions: actions.collect() }
     }
 
     /// Reads only `leader` and `leader_when`.
@@ -66,9 +68,12 @@ impl NodeProbes {
     #[must_use]
     pub fn or(self, general: &NodeProbes) -> NodeProbes {
         let ready = if self.ready.is_empty() { general.ready.clone() } else { self.ready };
-        let NodeProbes { leader, replica, actions, .. } = general.clone();
+        let NodeProbes { leader, replica, replica_log, actions, .. } = general.clone();
+        let has_own_replica = self.replica.is_some() || self.replica_log.is_some();
+        let (replica, replica_log) =
+            if has_own_replica { (self.replica, self.replica_log) } else { (replica, replica_log) };
         let actions = actions.into_iter().chain(self.actions).collect();
-        NodeProbes { ready, leader: self.leader.or(leader), replica: self.replica.or(replica), actions }
+        NodeProbes { ready, leader: self.leader.or(leader), replica, replica_log, actions }
     }
 
     /// Whether the plan sets `ready`.
@@ -124,13 +129,12 @@ impl NodeProbes {
         node: NodeId,
         fill: &dyn Fn(&str) -> String,
     ) -> Option<NodeCall> {
-        match action.map_or(self.replica.as_ref(), |name| self.actions.get(name))? {
-            Check::Command(command) => (!command.is_empty()).then(|| NodeCall::Command(fill(command))),
-            check => {
-                let request = check.request(servers, node, NodeCall::TIMEOUT)?;
-                Some(NodeCall::Request(request.and_then(|response| NodeCall::text(&response?).map(NodeCall::Done))))
-            }
-        }
+        action.map_or(self.replica.as_ref(), |name| self.actions.get(name))?.call(servers, node, fill)
+    }
+
+    /// The call of `replica.log`.
+    pub fn log_call(&self, servers: &Servers<'_>, node: NodeId, fill: &dyn Fn(&str) -> String) -> Option<NodeCall> {
+        self.replica_log.as_ref()?.call(servers, node, fill)
     }
 
     /// The templates of the commands and requests, each with the key of its setting.
@@ -142,7 +146,7 @@ impl NodeProbes {
 
     fn checks(&self) -> impl Iterator<Item = (&'static str, &Check)> {
         let ready = self.ready.iter().map(|check| ("ready", check));
-        let others = [("leader", &self.leader), ("replica", &self.replica)];
+        let others = [("leader", &self.leader), ("replica", &self.replica), ("replica", &self.replica_log)];
         let others = others.into_iter().filter_map(|(key, check)| Some((key, check.as_ref()?)));
         ready.chain(others).chain(self.actions.values().map(|check| ("actions", check)))
     }
@@ -166,6 +170,14 @@ impl NodeProbes {
 }
 
 impl Check {
+    fn call(&self, servers: &Servers<'_>, node: NodeId, fill: &dyn Fn(&str) -> String) -> Option<NodeCall> {
+        if let Check::Command(command) = self {
+            return (!command.is_empty()).then(|| NodeCall::Command(fill(command)));
+        }
+        let request = self.request(servers, node, NodeCall::TIMEOUT)?;
+        Some(NodeCall::Request(request.and_then(|response| NodeCall::text(&response?).map(NodeCall::Done))))
+    }
+
     /// The network probe; `None` for a command. Its inner result is the response, or why that did
     /// not match.
     fn request(&self, servers: &Servers<'_>, node: NodeId, limit: Duration) -> Option<Probe<Result<Vec<u8>, String>>> {
@@ -228,6 +240,16 @@ fn unexpected(address: SocketAddr, bytes: &[u8]) -> String {
     format!("{address} answers `{}`", String::from_iter(text).escape_debug())
 }
 
+/// The reads of a replica's data and of its log.
+fn read_replica(system: &Table<'_>) -> (Option<Check>, Option<Check>) {
+    let tables = if system.is_nested("replica") { system.one_or_more("replica") } else { Vec::new() };
+    let Some(table) = tables.first().filter(|table| table.keys().contains(&"log")) else {
+        return (read_check(system, "replica"), None);
+    };
+    let data = if table.keys().len() > 1 { read_check(system, "replica") } else { None };
+    (data, table.unexpanded().get("log").map(|text| from_text(table, text)))
+}
+
 fn read_check(table: &Table<'_>, key: &str) -> Option<Check> {
     let mut checks = read_checks(table, key);
     if checks.len() > 1 {
@@ -240,17 +262,20 @@ fn read_checks(system: &Table<'_>, key: &str) -> Vec<Check> {
     if system.is_nested(key) {
         return system.unexpanded().one_or_more(key).iter().filter_map(read_table).collect();
     }
-    let from_text = |text: String| match text.split_once(' ') {
+    system.unexpanded().get(key).map(|text| from_text(system, text)).into_iter().collect()
+}
+
+fn from_text(table: &Table<'_>, text: String) -> Check {
+    match text.split_once(' ') {
         Some((method @ ("GET" | "HEAD" | "POST"), path)) if path.starts_with('/') => Check::Http {
             port: CLIENT_PORT.into(),
             method: method.into(),
-            path: system.expand(path, Escape::Url),
+            path: table.expand(path, Escape::Url),
             matches: ResponseMatch::default(),
             expect: String::new(),
         },
         _ => Check::Command(text),
-    };
-    system.unexpanded().get(key).map(from_text).into_iter().collect()
+    }
 }
 
 fn read_table(probe: &Table<'_>) -> Option<Check> {
@@ -258,7 +283,9 @@ fn read_table(probe: &Table<'_>) -> Option<Check> {
     let [command, get, send, expect, reject] =
         ["command", "get", "send", "expect", "reject"].map(|key| probe.get::<String>(key));
     match (command, get, send) {
-        (Some(command), None, None) if probe.keys().len() == 1 => Some(Check::Command(command)),
+        (Some(command), None, None) if probe.keys().iter().all(|key| ["command", "log"].contains(key)) => {
+            Some(Check::Command(command))
+        }
         (None, Some(path), None) if reject.is_none() && path.starts_with('/') => {
             let (path, expect) = (probe.expand(&path, Escape::Url), expect.unwrap_or_default());
             Some(Check::Http { port, method: "GET".into(), path, matches: ResponseMatch::default(), expect })

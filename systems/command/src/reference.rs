@@ -5,10 +5,8 @@ use sut::REQUIREMENT_FIELDS;
 
 pub(crate) fn command_sections() -> Vec<Section> {
     let leader = Section { path: "system.leader", about: "The leader probe as a table, like `system.ready`.", ..PROBE };
-    let replica =
-        Section { path: "system.replica", about: "The read of a replica as a table, like `system.ready`.", ..PROBE };
     let action = Section { path: "system.actions.NAME", about: "An action as a table, like `system.ready`.", ..PROBE };
-    vec![COMMAND, ROLE, PROBE, leader, replica, action, LEADER_WHEN, REQUIRES]
+    vec![COMMAND, ROLE, PROBE, leader, REPLICA, action, LEADER_WHEN, REQUIRES]
 }
 
 pub(crate) const COMMAND: Section = Section {
@@ -101,6 +99,12 @@ pub(crate) const COMMAND: Section = Section {
         ),
         field("stop", "text", "none", "stops a node gracefully at the end, before the signals"),
         field(
+            "restart",
+            "`no`, `on-failure` or `always`",
+            "`no`",
+            "whether a node that ends by itself is [started again](oracles.md#restart-policies), as by systemd",
+        ),
+        field(
             "ready",
             "text, table or list",
             "an open port",
@@ -173,6 +177,7 @@ pub(crate) const ROLE: Section = Section {
         field("setup", "text", "inherited", "replaces that of `[system]`"),
         field("after_start", "text", "inherited", "replaces that of `[system]`"),
         field("stop", "text", "inherited", "replaces that of `[system]`"),
+        field("restart", "`no`, `on-failure` or `always`", "inherited", "replaces that of `[system]`"),
         field("ready", "text, table or list", "inherited", "replaces that of `[system]`"),
         field("leader", "text or table", "inherited", "replaces that of `[system]`"),
         field("replica", "text or table", "inherited", "replaces that of `[system]`"),
@@ -199,6 +204,26 @@ pub(crate) const PROBE: Section = Section {
         field("expect", "text", "none", "what the response must contain"),
         field("reject", "text", "none", "what makes the probe fail at once, if the server keeps the connection open"),
         field("command", "text", "none", "a command that must exit with 0"),
+    ],
+};
+
+const REPLICA: Section = Section {
+    path: "system.replica",
+    when: None,
+    about: "The read of a replica as a table, like `system.ready`. It may have `log` too, or only that.",
+    fields: &[
+        PROBE.fields[0],
+        PROBE.fields[1],
+        PROBE.fields[2],
+        PROBE.fields[3],
+        PROBE.fields[4],
+        PROBE.fields[5],
+        field(
+            "log",
+            "text",
+            "none",
+            "a command or `GET /path` that [lists the entries](oracles.md#logs-of-replicas) which the node has applied, as lines of `INDEX HASH`",
+        ),
     ],
 };
 

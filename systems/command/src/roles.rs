@@ -6,12 +6,14 @@ use std::path::{Component, Path};
 
 use base::NodeId;
 use plan::{Scalar, Table};
-use sut::{DeploymentInfo, NodeTemplates, Role, shell};
+use sut::{DeploymentInfo, NodeTemplates, RestartPolicy, Role, shell};
 
 use crate::probes::NodeProbes;
 
 /// More nodes than this are a mistake.
 const MAX_NODES: usize = 255;
+const RESTART_POLICIES: [(&str, RestartPolicy); 3] =
+    [("no", RestartPolicy::No), ("on-failure", RestartPolicy::OnFailure), ("always", RestartPolicy::Always)];
 
 /// How the nodes of one role are set up and started. All texts are templates.
 #[derive(Clone, Default)]
@@ -26,6 +28,7 @@ pub(crate) struct NodeSettings {
     pub files: BTreeMap<String, String>,
     pub env: Vec<(String, String)>,
     pub probes: NodeProbes,
+    restart: Option<RestartPolicy>,
     vars: BTreeMap<String, String>,
 }
 
@@ -50,6 +53,7 @@ pub(crate) fn read(system: &Table<'_>, info: &mut DeploymentInfo) -> Vec<NodeSet
         }
         let mut role = Role::default();
         (role.name, role.nodes, role.vars) = (name, info.nodes..info.nodes + count, settings.vars.clone());
+        role.restart = settings.restart.unwrap_or_default();
         info.nodes += count;
         info.roles.push(role);
         role_settings.push(settings);
@@ -98,6 +102,7 @@ impl NodeSettings {
             files: unexpanded.table("files").map(|files| read_files(&files)).unwrap_or_default(),
             env: shell::read_environment(&unexpanded),
             probes: NodeProbes::from_plan(table),
+            restart: table.choice("restart", &RESTART_POLICIES),
             vars: vars.into_iter().map(|(name, value)| (name, value.0)).collect(),
         }
     }
@@ -114,6 +119,7 @@ impl NodeSettings {
             files: general.files.into_iter().chain(self.files).collect(),
             env: [general.env, self.env].concat(),
             probes: self.probes.or(&general.probes),
+            restart: self.restart.or(general.restart),
             vars: general.vars.into_iter().chain(self.vars).collect(),
         }
     }

@@ -404,6 +404,11 @@ impl Administration for ComposeSystem {
     fn read_replica(&self, node: NodeId, site: &Site) -> Option<NodeCall> {
         self.call(None, node, site).filter(|_| self.is_member(node))
     }
+
+    fn read_replica_log(&self, node: NodeId, site: &Site) -> Option<NodeCall> {
+        let fill = |command: &str| self.fill(command, node, site);
+        self.probes.log_call(&Servers::new(self, site), node, &fill).filter(|_| self.is_member(node))
+    }
 }
 
 impl Lifecycle for ComposeSystem {

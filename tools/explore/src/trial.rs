@@ -276,7 +276,8 @@ impl Trial {
     /// Whether it has not recovered, although its nodes live. Replicas that differ take the place of that symptom.
     pub(crate) fn has_stopped_serving(&self) -> bool {
         let has_finding = self.findings.iter().any(|finding| finding.kind == FindingKind::NoRecovery);
-        self.has_symptom(FindingKind::NoRecovery) || (has_finding && self.has_symptom(FindingKind::ReplicasDiffer))
+        let do_replicas_differ = symptoms::OF_REPLICAS.iter().any(|kind| self.has_symptom(*kind));
+        self.has_symptom(FindingKind::NoRecovery) || (has_finding && do_replicas_differ)
     }
 
     /// Withdraws the failures of this kind. If no other is left, the run is undecided for this reason.

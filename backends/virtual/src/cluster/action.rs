@@ -15,6 +15,8 @@ pub(super) struct RunningAction {
     name: String,
     /// The call, until there is evidence.
     state: Result<PendingCall, FaultEvidence>,
+    /// Whether it was sent to a node that was running.
+    has_reached_node: bool,
 }
 
 impl FaultMechanism<VirtualCluster<'_>> for Actions {
@@ -26,7 +28,8 @@ impl FaultMechanism<VirtualCluster<'_>> for Actions {
                 call => call.map(|call| PendingCall::new(cluster, call)),
             };
             let state = state.map_err(|why| FaultEvidence::action(node, &name, Err(why)));
-            cluster.actions.push(RunningAction { fault: fault.id, node, name: name.clone(), state });
+            let has_reached_node = state.is_ok() && cluster.exit(node).is_none();
+            cluster.actions.push(RunningAction { fault: fault.id, node, name: name.clone(), state, has_reached_node });
         }
         Some(Vec::new())
     }
@@ -45,7 +48,11 @@ impl VirtualCluster<'_> {
     /// Advances the calls of the actions.
     pub(crate) fn poll_actions(&mut self) {
         let mut actions = std::mem::take(&mut self.actions);
-        for RunningAction { node, name, state, .. } in &mut actions {
+        for RunningAction { node, name, state, has_reached_node, .. } in &mut actions {
+            // The connection may break a little before the node's last process ends.
+            if *has_reached_node && state.as_ref().is_err_and(|it| !it.holds) && self.exit(*node).is_some() {
+                *state = Err(FaultEvidence::exit_during_action(*node, name));
+            }
             let Ok(call) = state else { continue };
             if let Some(result) = call.poll(self).filter(|result| result.is_ok() || !self.leaders.is_down(*node)) {
                 *state = Err(FaultEvidence::action(*node, name, result));

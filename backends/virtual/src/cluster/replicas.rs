@@ -2,15 +2,19 @@
 
 use base::NodeId;
 use runner::ReplicaReader;
+use sut::{NodeCall, Site, System};
 
 use super::VirtualCluster;
 use crate::probes::PendingCall;
 
 impl ReplicaReader for VirtualCluster<'_> {
     fn begin_replica_reads(&mut self) {
-        let running = NodeId::all(self.running.len()).filter(|node| !self.leaders.is_down(*node));
-        let calls = running.filter_map(|node| Some((node, self.system.read_replica(node, self.site)?)));
-        self.replica_reads = calls.map(|(node, call)| (node, PendingCall::new(self, call))).collect();
+        self.begin_reads(System::read_replica);
+    }
+
+    fn begin_log_reads(&mut self) -> bool {
+        self.begin_reads(System::read_replica_log);
+        !self.replica_reads.is_empty()
     }
 
     fn poll_replica_reads(&mut self) -> Option<Vec<(NodeId, Result<String, String>)>> {
@@ -24,5 +28,13 @@ impl ReplicaReader for VirtualCluster<'_> {
         }
         self.replica_reads = reads;
         (results.len() == self.replica_reads.len()).then_some(results)
+    }
+}
+
+impl VirtualCluster<'_> {
+    fn begin_reads(&mut self, read: fn(&System, NodeId, &Site) -> Option<NodeCall>) {
+        let running = NodeId::all(self.running.len()).filter(|node| !self.leaders.is_down(*node));
+        let calls = running.filter_map(|node| Some((node, read(self.system, node, self.site)?)));
+        self.replica_reads = calls.map(|(node, call)| (node, PendingCall::new(self, call))).collect();
     }
 }

@@ -12,7 +12,7 @@ use runner::folder::log_tail;
 use runner::logs::log_ending;
 use runner::startup::{is_listening, listening_ports};
 use runner::{HostCommand, OutputLine, RunningService};
-use sut::RunError;
+use sut::{RestartBackoff, RunError};
 use tracer::{Exit, ProgramId, World};
 
 use super::VirtualProject;
@@ -20,10 +20,6 @@ use super::addresses::AddressChanges;
 use super::service::ServiceSpec;
 use crate::cluster::describe_exit;
 
-/// Docker doubles the delay of restarts, unless the container ran for [`STABLE_AFTER`].
-const FIRST_DELAY: Duration = Duration::from_millis(100);
-const MAX_DELAY: Duration = Duration::from_secs(60);
-const STABLE_AFTER: Duration = Duration::from_secs(10);
 /// A service of `system.start_first` may open its port only once another has started.
 const MAX_PORT_WAIT: Duration = Duration::from_secs(30);
 /// After a reset the first healthcheck comes this early. The pauses then double, up to its interval.
@@ -46,7 +42,7 @@ pub(crate) struct Supervisor {
 struct ServiceState {
     phase: Phase,
     started: Time,
-    delay: Duration,
+    backoff: RestartBackoff,
     /// The restarts by its policy: those since it was last started by hand, and all after it was ready.
     restarts: u64,
     late_restarts: u64,
@@ -130,7 +126,7 @@ impl Supervisor {
         self.addresses.before_start(node.index(), world)?;
         for index in Vec::from_iter(self.services_of(node).map(|(index, _)| index)) {
             self.states[index].restarts = 0;
-            self.states[index].delay = Duration::ZERO;
+            self.states[index].backoff = RestartBackoff::default();
             self.start_service(index, world)?;
         }
         Ok(())
@@ -219,7 +215,7 @@ impl Supervisor {
     /// Whether a service of a node waits for its restart policy, after several quick exits.
     pub fn keeps_exiting(&self, node: NodeId) -> bool {
         let mut states = self.services_of(node).map(|(index, _)| &self.states[index]);
-        states.any(|state| matches!(state.phase, Phase::Restarting(_)) && state.delay > FIRST_DELAY)
+        states.any(|state| matches!(state.phase, Phase::Restarting(_)) && state.backoff.keeps_exiting())
     }
 
     /// Gives a node that is not running its first files again.
@@ -493,14 +489,9 @@ impl Supervisor {
         let limit =
             policy.split_once(':').and_then(|(_, count)| count.parse().ok()).filter(|it| *it > 0).unwrap_or(u64::MAX);
         if state.restarts < limit && (exit != Exit::Code(0) || service.restarts_after_success) {
-            state.delay = if now.since(state.started) >= STABLE_AFTER {
-                FIRST_DELAY
-            } else {
-                (2 * state.delay).clamp(FIRST_DELAY, MAX_DELAY)
-            };
             (state.restarts, state.late_restarts) =
                 (state.restarts + 1, state.late_restarts + u64::from(self.is_ready));
-            state.phase = Phase::Restarting(now + state.delay);
+            state.phase = Phase::Restarting(state.backoff.after_exit(state.started, now));
             let how = describe_exit(exit);
             self.new_restarts.push(if is_final && exit != Exit::Code(0) {
                 OutputLine::restart_after_failure(now, service.name.clone(), how)

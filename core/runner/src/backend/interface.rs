@@ -97,6 +97,11 @@ impl FaultEvidence {
         }
     }
 
+    /// The evidence of an action that has failed because its node has ended. That is an effect.
+    pub fn exit_during_action(node: NodeId, name: &str) -> FaultEvidence {
+        FaultEvidence::new(true, format!("{node} ended by itself during `{name}`"))
+    }
+
     /// The evidence of a kill that finds one of a node's programs dead. The restart must not hide
     /// that.
     pub fn program_had_ended(node: NodeId, program: &str, exit: &str) -> FaultEvidence {
@@ -287,6 +292,11 @@ pub trait ReplicaReader {
     /// Begins to read the copy of each node that has one. Earlier reads are dropped.
     fn begin_replica_reads(&mut self);
 
+    /// The same for their logs. Returns whether any node has one.
+    fn begin_log_reads(&mut self) -> bool {
+        false
+    }
+
     /// Advances those reads without blocking. `None` until each has its listing or its error.
     fn poll_replica_reads(&mut self) -> Option<Vec<(NodeId, Result<String, String>)>>;
 }
@@ -306,6 +316,11 @@ pub trait Restartable {
     /// Advances a readiness probe of a node without blocking. `None` while it is pending; the next
     /// call after a result sends a new one.
     fn poll_readiness(&mut self, node: NodeId) -> Option<Result<(), NotReady>>;
+
+    /// How a node has ended by itself, unless a fault holds it down.
+    fn own_exit(&mut self, _node: NodeId) -> Option<crate::backend::logs::NodeExit> {
+        None
+    }
 }
 
 /// A [`Cluster`] that sees events inside its nodes, at which faults can begin.
@@ -373,6 +388,11 @@ pub trait Stages {
 
     /// Makes the call that lists a node's own copy of the data. `None` if the node is no replica.
     fn read_replica(&mut self, _node: NodeId) -> Result<Option<Result<String, String>>, RunError> {
+        Ok(None)
+    }
+
+    /// The same for the entries of its log.
+    fn read_replica_log(&mut self, _node: NodeId) -> Result<Option<Result<String, String>>, RunError> {
         Ok(None)
     }
 

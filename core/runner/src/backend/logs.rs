@@ -1,7 +1,7 @@
 //! Scans the logs of a node for the reason why it did not start, and for panics.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use base::NodeId;
 use report::{EvidenceLine, Finding, FindingKind};
@@ -37,6 +37,13 @@ pub fn tails(node: &str, log: &Path) -> Vec<EvidenceLine> {
     lines
 }
 
+/// The line that a node's logs keep repeating at their end, if there is one.
+#[doc(hidden)]
+pub fn repeated_line(log: &Path) -> Option<String> {
+    let in_file = |file: &PathBuf| node_text::repeated_line(&log_tail(file, 0, node_text::RECENT_LINES));
+    node_logs(log).iter().find_map(in_file)
+}
+
 fn is_disk_full(log: &Path) -> bool {
     node_logs(log).iter().any(|file| log_scan::tells_of_full_disk(file))
 }
@@ -62,12 +69,14 @@ pub struct NodeExit {
     pub description: String,
     /// The signal that has killed it, if that is known.
     pub signal: Option<i32>,
+    /// Whether its exit code is known to be 0.
+    pub is_success: bool,
 }
 
 impl NodeExit {
     /// An exit with its description and signal.
     pub fn new(description: String, signal: Option<i32>) -> NodeExit {
-        NodeExit { description, signal }
+        NodeExit { description, signal, is_success: false }
     }
 
     /// Names the program that has ended, if the node has several.

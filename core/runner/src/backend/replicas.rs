@@ -2,6 +2,8 @@
 
 mod comparison;
 mod listing;
+mod logs;
 
 pub(crate) use comparison::ReplicaComparison;
 pub(crate) use listing::{Listing, parse};
+pub(crate) use logs::LogComparison;

@@ -93,10 +93,12 @@ fn read_records(plan: &RunPlan, folder: &Folder) -> io::Result<OracleFindings> {
     if !plan.tests().is_empty() {
         let tests = test_results::TestResults::read(plan, folder);
         add(&mut findings, TESTS, tests.findings());
-        restarts::add_to_node_findings(tests.hidden_crashes(folder), folder)?;
         findings.notes.extend(tests.notes());
         findings.assertions.extend(tests.as_assertions());
         folder.add_review(tests.review(folder))?;
+    }
+    if !plan.tests().is_empty() || plan.system.info().roles.iter().any(|role| role.restart != sut::RestartPolicy::No) {
+        restarts::check(plan, folder)?;
     }
     if !settings.log_patterns.is_empty() {
         let found = log_patterns::search(&settings.log_patterns, nodes, folder);

@@ -16,6 +16,7 @@ use base::{NodeId, Time};
 use fault::{ClientAccess, FaultMove, Injection};
 
 use self::clients::ClientFilter;
+use self::replicas::ReplicaWait;
 use self::running::{MoveLimits, RunningMove, StepResult};
 use crate::backend::interface::Cluster;
 use crate::plan::RunPlan;
@@ -27,6 +28,8 @@ pub(crate) struct MoveSequence {
     /// The faults whose steps have not come.
     injections: BTreeMap<u32, Injection>,
     clients: Arc<ClientFilter>,
+    /// What the earlier moves have read; the current one has it meanwhile.
+    replicas: ReplicaWait,
     limits: MoveLimits,
     /// `faults.recover`.
     recover: Duration,
@@ -82,6 +85,7 @@ impl MoveSequence {
             current: None,
             injections,
             clients: Arc::default(),
+            replicas: ReplicaWait::default(),
             limits: MoveLimits::from_plan(plan),
             recover: plan.settings.document().root().section("faults").get("recover").unwrap_or_default(),
             may_end_load: plan.has_steady_load(),
@@ -130,7 +134,8 @@ impl MoveSequence {
             Some(current) => current,
             none => {
                 let clients = Arc::clone(&self.clients);
-                none.insert(RunningMove::new(self.upcoming.pop_front()?, clients, self.limits, now))
+                let replicas = std::mem::take(&mut self.replicas);
+                none.insert(RunningMove::new(self.upcoming.pop_front()?, clients, replicas, self.limits, now))
             }
         };
         loop {
@@ -159,8 +164,10 @@ impl MoveSequence {
     fn end_move(&mut self, stop: Option<MoveStop>, now: Time) -> MoveEnd {
         let current = self.current.take();
         let fault_ids = Vec::from_iter(current.iter().flat_map(RunningMove::fault_ids));
+        let record = current.as_ref().map(|current| MoveRecord { stop, ..current.record(now) });
+        self.replicas = current.map(|current| current.replicas).unwrap_or_default();
         MoveEnd {
-            record: current.map(|current| MoveRecord { stop, ..current.into_record(now) }),
+            record,
             missed: fault_ids.iter().filter_map(|id| self.injections.remove(id)).collect(),
             fault_ids,
             stop,

@@ -19,6 +19,7 @@ use self::probe_guard::ProbeGuard;
 use self::recovery::RecoveringNodes;
 use self::rolling_restart::RestartProgress;
 use self::scrapes::NodeScraper;
+use self::supervisor::NodeSupervisor;
 use crate::backend::fault_support::FaultSupport;
 use crate::backend::interface::{Cluster, FaultEvidence, PacketTraffic, ResolvedFault, Restartable, Traffic};
 use crate::backend::journal::Journal;
@@ -29,6 +30,7 @@ use crate::plan::budgets::ObjectiveBudget;
 use crate::plan::{AdminStep, RunPlan};
 use crate::run_folder::event::Event;
 use crate::run_folder::fault_facts::FaultFacts;
+use crate::run_folder::output_line::OutputLine;
 use crate::run_folder::record::{AdminRecord, FaultRecord, LeaderRecord};
 
 mod after_start;
@@ -42,6 +44,7 @@ mod recovery;
 mod requests;
 mod rolling_restart;
 mod scrapes;
+mod supervisor;
 
 /// How often the scheduler polls for a new leader and for the result of an admin operation.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -83,6 +86,7 @@ pub struct FaultScheduler {
     /// While this is set, the faults that come due are skipped.
     is_suspended: bool,
     after_start: RestartHooks,
+    supervisor: NodeSupervisor,
     hooks: RunHooks,
     control: FaultControl,
     /// `None` without a plan.
@@ -148,6 +152,7 @@ impl FaultScheduler {
             is_interrupted: false,
             is_suspended: false,
             after_start: RestartHooks::default(),
+            supervisor: NodeSupervisor::default(),
             hooks: RunHooks::default(),
             control: FaultControl::default(),
             support: None,
@@ -169,6 +174,7 @@ impl FaultScheduler {
             grace_periods: plan.system.info().grace_periods.clone(),
             has_teardown: !plan.system.fixture.teardown.is_empty(),
             hooks: plan.start_hooks(),
+            supervisor: NodeSupervisor::from_plan(plan),
             budgets: plan.budgets(),
             scraper: NodeScraper::from_plan(plan),
             control: FaultControl::new(plan.fault_catalog.clone(), plan.system.clone()),
@@ -219,7 +225,7 @@ impl FaultScheduler {
         unfinished.all(|id| self.control.is_requested(id))
             && self.healing.is_empty()
             && self.restarting.is_empty()
-            && (self.is_interrupted || self.after_start.is_idle())
+            && (self.is_interrupted || (self.after_start.is_idle() && self.supervisor.is_idle()))
             && self.planned.is_empty()
             && self.moves.as_ref().is_none_or(MoveSequence::is_over)
             && self.admin.is_empty()
@@ -249,6 +255,7 @@ impl FaultScheduler {
             self.restarting
                 .retain(|(node, until)| now < *until && !matches!(cluster.poll_readiness(*node), Some(Ok(()))));
             self.administer(cluster, journal)?;
+            self.supervise(cluster, journal)?;
             self.poll_after_start(cluster, journal)?;
             self.follow_requests(cluster)?;
             self.call_hooks(RunHooks::poll, cluster, journal)?;
@@ -283,6 +290,19 @@ impl FaultScheduler {
         }
         if self.moves.as_ref().is_some_and(|moves| moves.has_news() || is_poll_due) {
             self.advance_moves(cluster, journal)?;
+        }
+        Ok(())
+    }
+
+    /// A node that exits before the load is a mistake of the plan, or a crash that no fault explains.
+    fn supervise(&mut self, cluster: &mut dyn Cluster, journal: &Journal<'_>) -> Result<(), RunError> {
+        let now = cluster.now();
+        let is_healed = self.is_healed();
+        let Some(nodes) = cluster.as_restartable().filter(|_| self.start.is_some() && !self.is_interrupted) else {
+            return Ok(());
+        };
+        for line in self.supervisor.poll(now, is_healed, nodes) {
+            journal.folder().append(OutputLine::FILE)?.push(&line)?;
         }
         Ok(())
     }

@@ -116,6 +116,34 @@ pub(crate) struct ReplicasRecord {
     pub examples: Vec<String>,
     /// Why the copies could not be compared in the last round.
     pub error: Option<String>,
+    /// Whether `system.replica.log` has listed any entry.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_logs: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub divergence: Option<LogDivergence>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lag: Option<LogLag>,
+}
+
+/// The first index at which logs differ.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct LogDivergence {
+    pub index: u64,
+    /// Like `` `ab` on n1, n2; `cd` on n3 ``.
+    pub entries: String,
+    /// How many indexes differ in all.
+    pub count: u64,
+}
+
+/// The node whose log ends first.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct LogLag {
+    pub node: u16,
+    pub index: u64,
+    /// Where the longest log ends.
+    pub latest: u64,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

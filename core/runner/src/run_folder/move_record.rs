@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::end_record::LogDivergence;
+
 /// A move that has begun. It is written when the move ends.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -19,6 +21,9 @@ pub struct MoveRecord {
     pub timeouts: Vec<usize>,
     /// Set if it was cut short, and no other move has followed.
     pub stop: Option<MoveStop>,
+    /// What a wait for the replicas has found in their logs, which may be gone by the end of the run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) divergence: Option<LogDivergence>,
 }
 
 /// Why no further move begins.

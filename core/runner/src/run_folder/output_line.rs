@@ -23,6 +23,9 @@ pub struct OutputLine {
     /// How the service had failed before that restart, such as `exit code 1`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) failure: Option<String>,
+    /// Whether it has failed so often that it is not started again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_last_exit: bool,
 }
 
 impl OutputLine {
@@ -38,6 +41,7 @@ impl OutputLine {
             uncertainty_ns: None,
             is_restart: false,
             failure: None,
+            is_last_exit: false,
         }
     }
 
@@ -52,6 +56,12 @@ impl OutputLine {
     pub fn restart_after_failure(at: Time, service: String, exit: String) -> OutputLine {
         let line = OutputLine::policy_restart(at, service, Some(format!("with {exit}")));
         OutputLine { failure: Some(exit), ..line }
+    }
+
+    /// The same for a node that keeps exiting although the faults are over.
+    pub(crate) fn last_exit(at: Time, node: String, exit: String) -> OutputLine {
+        let line = OutputLine::new(at, node, &format!("has ended with {exit} again, and is given up"));
+        OutputLine { is_restart: true, failure: Some(exit), is_last_exit: true, ..line }
     }
 
     /// Removes the lines of each node that has printed a private key.

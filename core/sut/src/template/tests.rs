@@ -13,8 +13,8 @@ fn info() -> DeploymentInfo {
     let mut info = DeploymentInfo::new("store", 3, Launch::Processes { ports, relayed: false });
     let vars = BTreeMap::from([("follow".to_string(), "--of {primary.addr.peer}".to_string())]);
     info.roles = vec![
-        Role { name: "primary".into(), nodes: 0..1, vars: BTreeMap::new() },
-        Role { name: "replica".into(), nodes: 1..3, vars },
+        Role { name: "primary".into(), nodes: 0..1, ..Role::default() },
+        Role { name: "replica".into(), nodes: 1..3, vars, ..Role::default() },
     ];
     info
 }

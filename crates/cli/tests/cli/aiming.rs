@@ -232,3 +232,50 @@ fn a_saved_failure_works_in_a_copy_of_the_project_and_needs_its_faults() {
     copy.write("suite.toml", case);
     copy.assize(&["suite", "suite.toml"]).expect(0);
 }
+
+#[test]
+fn a_write_to_proc_is_no_crash_point() {
+    testkit::require!(virtual time);
+    testkit::require!(&["cc"], root = false);
+    let bench = with_store(Bench::new());
+    run(&bench, &["system.setup=echo 0x37 >/proc/self/coredump_filter; echo a >{dir}/own-file"]).expect(0);
+    let points = std::fs::read_to_string(bench.path("runs/latest/crash-points.json")).unwrap();
+    assert!(points.contains("own-file") && !points.contains("coredump_filter"), "{points}");
+}
+
+#[test]
+fn a_search_quotes_the_exception_and_not_the_lines_after_it() {
+    testkit::require!(virtual time);
+    testkit::require!(&["cc"], root = false);
+    let bench = with_store(Bench::new());
+    bench.write("app/last-words", "java.io.EOFException\n\tat a.B.read(B.java:6)\n\tat a.B.open(B.java:7)\n");
+    let start = "system.start=mkdir {dir}/once && exec ./store {ip} {port} {dir} none; \
+                 cat {plan_dir}/last-words; seq 9; exit 1";
+    let options = ["--times", "6", "--jobs", "1", "--minimize-for", "0s"];
+    let summary = explore(&bench, &options, &[start, "explore.faults=['kill']", "recovery.timeout=1s"]);
+    let expected = ["n1 | java.io.EOFException", "n1 |   at a.B.read(B.java:6)"];
+    assert_eq!(summary["failures"][0]["evidence"], json!(expected));
+}
+
+fn names_the_action_that_has_ended_its_node(testbed: &str) {
+    testkit::require!(&["cc"], root = false);
+    let bench = with_store(Bench::new());
+    let start =
+        "system.start=./store {ip} {port} {dir} none & until test -e {dir}/end; do sleep 0.1; done; kill $!; exit 7";
+    let action = fault("kind = 'action', name = 'compact', target = 'n1', at = '1s', lasts = '1s', optional = true");
+    let set = [testbed, start, &action, "system.actions.compact=touch {dir}/end; exit 1", "recovery.timeout=1s"];
+    run(&bench, &set).expect(1).says(&["exit code 7"]);
+    assert_eq!(first_evidence(&bench), "n1 ended by itself during `compact`");
+}
+
+#[test]
+fn an_action_that_ends_its_node_has_had_an_effect_in_virtual_time() {
+    testkit::require!(virtual time);
+    names_the_action_that_has_ended_its_node("testbed=virtual");
+}
+
+#[test]
+#[ignore = "wall clock: cargo xtask test"]
+fn an_action_that_ends_its_node_has_had_an_effect_in_real_time() {
+    names_the_action_that_has_ended_its_node("testbed=loopback");
+}

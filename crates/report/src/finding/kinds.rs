@@ -130,6 +130,21 @@ finding_kinds! {
         fields: [count, keys],
         title: ["replicas differ"],
     }
+    /// Two nodes have applied different entries at one index of their logs, or one node has at two times.
+    LogsDiverge = "logs-diverge", Data {
+        fields: [index, count],
+        title: ["replicas have applied different entries at index {index}"],
+        signature: ["replicas have applied different entries at one index"],
+    }
+    /// After `recovery.timeout`, a node's data differs, and its log agrees with the others but is shorter.
+    ReplicaLags = "replica-lags", Failure {
+        fields: [node, index, latest, line],
+        title: [
+            "{node} has not caught up: it is at index {index} of {latest}, and its log repeats `{line}`",
+            "{node} has not caught up: it is at index {index} of {latest}",
+        ],
+        signature: ["a replica does not catch up"],
+    }
     /// A probe failed at the end, but the plan, its data or this machine's disk may be the cause.
     RecoveryNotShown = "recovery-not-shown", Undecided {
         fields: [function, scenario, node],
@@ -280,8 +295,8 @@ finding_kinds! {
     }
     /// The nodes made more than `virtual.max_calls` system calls without progress.
     Livelock = "livelock", Crash {
-        fields: [node],
-        title: ["{node} has a livelock"],
+        fields: [node, line],
+        title: ["{node} has a livelock, and its log repeats `{line}`", "{node} has a livelock"],
         signature: ["a node has a livelock"],
     }
     /// A node never became ready after a fault had hit its first start.

@@ -15,8 +15,8 @@ use x86_64 as native;
 pub(crate) use native::instructions::Processor;
 pub(crate) use native::registers::{GeneralRegisters, LoopState, Registers};
 pub(crate) use native::{
-    ELF_MACHINE, MAX_PAGE_BYTES, RED_ZONE_BYTES, RESTARTS_BEFORE_SIGNAL_STOP, breakpoint, emulate_step, frames, nr,
-    vdso,
+    ELF_MACHINE, MAX_PAGE_BYTES, RED_ZONE_BYTES, RESTARTS_BEFORE_SIGNAL_STOP, breakpoint, debug_call, emulate_step,
+    frames, nr, vdso,
 };
 
 /// The smallest size of a page. Every mapping begins and ends at a multiple of it.
@@ -53,6 +53,17 @@ pub(crate) enum EmulatedInstruction {
     FeatureQuery,
     /// It read the processor's clock.
     CounterRead,
+}
+
+/// Why a thread has stopped in a call that is injected into a Go program.
+#[cfg_attr(target_arch = "aarch64", expect(dead_code, reason = "no call is injected there"))]
+pub(crate) enum DebugTrap {
+    /// It can make the call.
+    Ready,
+    /// It waits for its old registers.
+    Finished,
+    /// The call has returned, or was refused.
+    Other,
 }
 
 /// The registers by which a stack is unwound.

@@ -14,6 +14,7 @@ use base::Time;
 use fault::Hold;
 
 use super::code_patches::{BreakpointSite, WritableCode};
+use super::goroutine_holds::GoroutineHolds;
 use super::holds::{ActiveHolds, FunctionId, HoldDraws, HoldPoint, LOCK, WAKE, call_group};
 use super::sqlite_locks::{self, SqliteLocks};
 use super::switch_sites::SwitchSites;
@@ -61,6 +62,7 @@ pub(crate) struct FunctionBreakpoints {
     /// The modules whose functions can be held, but are not recorded.
     runtimes: BTreeSet<usize>,
     holds: ActiveHolds,
+    goroutines: GoroutineHolds,
     switches: Option<SwitchSites>,
     is_recording: bool,
     reached: BTreeMap<FunctionId, FirstCall>,
@@ -301,6 +303,7 @@ impl FunctionBreakpoints {
 impl FunctionBreakpoints {
     pub fn add_thread(&mut self, thread: ThreadId) {
         self.held_at.insert(thread, None);
+        self.goroutines.forget(thread);
         self.held_after_call.insert(thread, None);
         self.held_after_mutex.insert(thread, None);
     }
@@ -418,7 +421,7 @@ impl FunctionBreakpoints {
 impl FunctionBreakpoints {
     /// Handles a thread's `SIGTRAP`; `None` if none of these breakpoints has caused it.
     pub fn hit(&mut self, thread: &Thread, processes: &Processes, now: Time) -> Option<FunctionHit> {
-        let (site, function) = self.rewind_to_breakpoint(thread)?;
+        let Some((site, function)) = self.rewind_to_breakpoint(thread) else { return self.goroutines.advance(thread) };
         let point = HoldPoint::Function(function);
         let was_held = self.held_at[thread.id].take_if(|address| *address == site.address).is_some();
         if self.tests.contains(thread) && !self.can_race_in_test(thread, processes) {
@@ -445,10 +448,21 @@ impl FunctionBreakpoints {
             Ok(false) => return Some(FunctionHit::Passes),
             Err(stop) => return Some(FunctionHit::Stopped(stop)),
         }
-        let module = &self.modules[function.module];
-        log::debug!("{thread}: is held for {span} ns at `{}`", module.show(&module.functions[function.function]));
         self.held_at[thread.id] = (atomic == 0 && steps == 0).then_some(site.address);
-        Some(FunctionHit::Held(span))
+        Some(self.hold(thread, function, span))
+    }
+
+    /// A goroutine of a node that is at the entry of its function first gives its processor up.
+    fn hold(&mut self, thread: &Thread, id: FunctionId, span: i64) -> FunctionHit {
+        let module = &self.modules[id.module];
+        let function = &module.functions[id.function];
+        let name = module.show(function);
+        log::debug!("{thread}: is held for {span} ns at `{name}`");
+        let entry = self.held_at[thread.id].filter(|_| !function.is_line && !self.tests.contains(thread));
+        match entry.and_then(|address| module.go_runtime(function, address)) {
+            Some(runtime) if self.goroutines.begin(thread, &name, runtime, span) => FunctionHit::Passes,
+            _ => FunctionHit::Held(span),
+        }
     }
 
     /// Records a call, and takes its breakpoint out until the thread's next stop.

@@ -37,6 +37,25 @@ pub(super) struct GoLine {
     pub name: String,
 }
 
+/// The addresses of the runtime's functions with which a goroutine is held.
+#[derive(Clone, Copy)]
+pub(super) struct GoRuntime {
+    pub debug_call: u64,
+    pub enter_blocking: u64,
+    pub exit_blocking: u64,
+}
+
+impl GoRuntime {
+    /// The addresses in a process that has loaded the program at this distance from those in its file.
+    pub fn moved_by(self, distance: u64) -> GoRuntime {
+        GoRuntime {
+            debug_call: self.debug_call.wrapping_add(distance),
+            enter_blocking: self.enter_blocking.wrapping_add(distance),
+            exit_blocking: self.exit_blocking.wrapping_add(distance),
+        }
+    }
+}
+
 /// Where the runtime's `_func` has `pcfile`, `pcln` and `cuOffset`.
 const FILES_FIELD: usize = 20;
 const LINES_FIELD: usize = 24;
@@ -51,6 +70,18 @@ const MAX_NAME_BYTES: usize = 1024;
 pub(super) fn read(table: &[u8], text: Option<u64>) -> Option<Vec<(u64, &str)>> {
     let layout = TableLayout::parse(table, text)?;
     Some(layout.own_functions().map(|(address, name, _)| (address, name)).collect())
+}
+
+/// `None` before Go 1.17.
+pub(super) fn runtime(table: &[u8], text: Option<u64>) -> Option<GoRuntime> {
+    let layout = TableLayout::parse(table, text)?;
+    // A wrapper for assembly code has the same name, and comes later.
+    let find = |wanted: &str| layout.functions().find(|(_, name, _)| *name == wanted).map(|(address, ..)| address);
+    Some(GoRuntime {
+        debug_call: find("runtime.debugCallV2")?,
+        enter_blocking: find("runtime.entersyscallblock")?,
+        exit_blocking: find("runtime.exitsyscall")?,
+    })
 }
 
 /// The address and the lines of each of these functions that is wanted.
@@ -95,14 +126,20 @@ impl<'a> TableLayout<'a> {
         Some(layout)
     }
 
-    /// The address, name and record of each function outside the runtime.
+    /// Those outside the runtime.
     fn own_functions(&self) -> impl Iterator<Item = (u64, &'a str, &'a [u8])> {
+        let is_runtime =
+            |name: &str| !name.contains('.') || name.starts_with("runtime") || name.starts_with("internal/");
+        self.functions().filter(move |(_, name, _)| !is_runtime(name))
+    }
+
+    /// The address, name and record of each function.
+    fn functions(&self) -> impl Iterator<Item = (u64, &'a str, &'a [u8])> {
         self.entries.chunks_exact(2 * self.width).filter_map(|entry| {
             let address = self.base.checked_add(number(entry, 0, self.width)?)?;
             let record = self.records.get(number(entry, self.width, self.width)? as usize..)?;
             let name = name_at(self.names, number(record, self.width, 4)?)?;
-            let is_runtime = !name.contains('.') || name.starts_with("runtime") || name.starts_with("internal/");
-            (!is_runtime).then_some((address, name, record))
+            Some((address, name, record))
         })
     }
 }

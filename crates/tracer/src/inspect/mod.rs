@@ -10,6 +10,7 @@ pub(crate) mod core_file;
 mod crashes;
 mod functions;
 mod go_functions;
+mod goroutine_holds;
 mod holds;
 mod host_files;
 mod observer;

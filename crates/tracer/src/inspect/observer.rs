@@ -158,11 +158,13 @@ impl Observer {
     }
 
     /// The path of a new call as events name it: relative if it is in the node's data folder.
+    /// The kernel's own files store nothing, and have none.
     fn file_subject(&self, call: &Syscall, path: impl FnOnce() -> Option<ThreadPath>) -> Option<String> {
         if !self.is_new(call) {
             return None;
         }
-        let path = path()?.without_descriptor()?;
+        let path =
+            path()?.without_descriptor().filter(|path| !path.starts_with("/proc") && !path.starts_with("/sys"))?;
         let data = PathBuf::from_iter([HOME, "nodes", &name(call.node.into(), self.nodes), "data"]);
         let relative = path.strip_prefix(data).unwrap_or(&path);
         Some(if relative == Path::new("") { ".".into() } else { relative.display().to_string() })

@@ -8,7 +8,7 @@ use object::elf::STT_FUNC;
 use object::read::elf::ElfFile64;
 use object::{Endianness, Object, ObjectSection, ObjectSegment, ObjectSymbol};
 
-use super::go_functions;
+use super::go_functions::{self, GoRuntime};
 
 /// An executable or a shared library.
 #[derive(Default)]
@@ -17,6 +17,8 @@ pub(crate) struct Module {
     pub name: String,
     /// Sorted by offset.
     pub functions: Vec<Function>,
+    /// Set for a program of Go 1.17 or later.
+    go_runtime: Option<GoRuntime>,
 }
 
 pub(crate) struct Function {
@@ -84,7 +86,12 @@ const CLONE_SUFFIXES: [&str; 4] = [".isra.", ".constprop.", ".lto_priv.", ".llvm
 impl Module {
     /// Reads a file. One that is not ELF has no functions.
     pub fn parse(name: &str, data: &[u8]) -> Module {
-        Module { name: name.into(), functions: functions(data).unwrap_or_default() }
+        Module { name: name.into(), functions: functions(data).unwrap_or_default(), go_runtime: go_runtime(data) }
+    }
+
+    /// Go's runtime in a process that has this function at this address.
+    pub(super) fn go_runtime(&self, function: &Function, address: u64) -> Option<GoRuntime> {
+        Some(self.go_runtime?.moved_by(address.wrapping_sub(function.address)))
     }
 
     /// The index of the function that begins at this offset.
@@ -187,6 +194,11 @@ fn functions(data: &[u8]) -> Option<Vec<Function>> {
     let mut functions: Vec<Function> = starts.chunk_by(|a, b| a.0 == b.0).filter_map(function).collect();
     functions.sort_by_key(|function| function.offset);
     Some(functions)
+}
+
+fn go_runtime(data: &[u8]) -> Option<GoRuntime> {
+    let (table, text) = go_table(&ElfFile64::<Endianness>::parse(data).ok()?)?;
+    go_functions::runtime(table, text)
 }
 
 /// The table of a Go program, and the start of its Go code if that is known.

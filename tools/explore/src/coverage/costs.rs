@@ -22,6 +22,8 @@ const MAX_ROUNDS: u64 = 16;
 /// A smaller share of the time gets no hint.
 const MIN_HINT_SHARE: f64 = 0.25;
 const SLOW_BOOT_SECONDS: f64 = 0.5;
+/// Restarts are a part of the load, so such a boot gets its hint whatever its share.
+const VERY_SLOW_BOOT_SECONDS: f64 = 5.0;
 
 const PARTS: [(CostPart, &str); 6] = [
     (CostPart::Preparation, "preparation"),
@@ -119,6 +121,7 @@ impl SearchCosts {
             ));
         }
         let starts_anew = 2 * self.restored_runs < self.runs;
+        let boot = self.of(CostPart::Boot) / self.runs.max(1) as f64;
         match &self.saved_start {
             SavedStartUse::Impossible(why) if starts_anew && (plan.has_containers || is_large(CostPart::Boot)) => {
                 hints.push(format!("each run pays for the first start, because {why}"));
@@ -127,10 +130,11 @@ impl SearchCosts {
                 "runs that draw settings of the system, destroy data or aim at the first start each pay for that start"
                     .into(),
             ),
-            _ if is_large(CostPart::Boot) && self.of(CostPart::Boot) > SLOW_BOOT_SECONDS * self.runs as f64 => {
-                hints.push(
-                    "the nodes start slowly; use fewer services or workers, and no wrapper such as pyenv's".into(),
-                );
+            _ if boot > VERY_SLOW_BOOT_SECONDS || (is_large(CostPart::Boot) && boot > SLOW_BOOT_SECONDS) => {
+                hints.push(format!(
+                    "the nodes start slowly, in {boot:.1} s, and each crash pays for that again; use fewer services or \
+                     workers, smaller caches and logs, no wrapper such as pyenv's, and for a JVM `-XX:TieredStopAtLevel=1`"
+                ));
             }
             _ => {}
         }

@@ -29,6 +29,12 @@ const SYNCHRONIZATION_WORDS: [&str; 16] = [
 ];
 /// The packages of Go's and Rust's own libraries that every program is full of.
 const LIBRARY_PREFIXES: [&str; 7] = ["runtime", "internal/", "reflect.", "core::", "<core::", "alloc::", "<alloc::"];
+/// The first elements of the paths of Go's standard packages.
+const GO_PACKAGES: &str = "archive bufio bytes cmp compress container context crypto database debug embed encoding \
+    errors expvar flag fmt go hash html image index internal io iter log maps math mime net os path plugin reflect \
+    regexp runtime slices sort strconv strings sync syscall text time type: unicode unique vendor weak";
+/// The namespaces of the standard libraries of Rust and C++.
+const STANDARD_NAMESPACES: [&str; 5] = ["std::", "core::", "alloc::", "hashbrown::", "__gnu_cxx::"];
 /// One try rarely shows a race.
 pub(crate) const FEW_TRIES: u32 = 3;
 
@@ -49,6 +55,8 @@ pub(crate) struct HoldPlaces {
     pub modules: BTreeMap<String, (usize, BTreeSet<String>)>,
     pub classes: BTreeMap<PlaceClass, Vec<String>>,
     pub tries: BTreeMap<String, u32>,
+    /// The same for the holds that stop only one thread at each place, for long. They look for other bugs.
+    pub tries_of_each: BTreeMap<String, u32>,
     /// The most threads that a node has had.
     threads: usize,
     /// These two are of the first run, as if it had had the plan's rate.
@@ -86,8 +94,10 @@ impl HoldPlaces {
     }
 
     pub(crate) fn count_draws(&mut self, case: &Case) {
-        for function in case.faults.iter().flat_map(|fault| &fault.functions) {
-            *self.tries.entry(function.clone()).or_default() += 1;
+        for fault in &case.faults {
+            let holds_once = fault.options.get("limit").is_some_and(|limit| limit == "1");
+            let tries = if holds_once { &mut self.tries_of_each } else { &mut self.tries };
+            fault.functions.iter().for_each(|function| *tries.entry(function.clone()).or_default() += 1);
         }
     }
 
@@ -116,7 +126,32 @@ fn classify(function: &str, module: &ReachedFunctions, is_in_first_run: bool) ->
     }
 }
 
+pub(crate) fn is_in_standard_library(function: &str) -> bool {
+    let path = function.trim_start_matches(['<', '&']);
+    let package = path.split(['.', '/']).next().filter(|package| package.len() < path.len());
+    let is_of_go = |package: &str| GO_PACKAGES.split(' ').any(|standard| standard == package);
+    // `go.etcd.io/bbolt` begins with a host, and `go/token` with a package.
+    let has_host =
+        path.split_once('/').is_some_and(|(first, _)| first.contains('.') && !first.contains(['[', '(', ':']));
+    STANDARD_NAMESPACES.iter().any(|namespace| path.starts_with(namespace))
+        || (!has_host && package.is_some_and(is_of_go))
+}
+
 pub(crate) fn synchronization_words(function: &str) -> usize {
     let name = function.to_lowercase().replace("block", "").replace("clock", "");
     SYNCHRONIZATION_WORDS.iter().filter(|word| name.contains(**word)).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn standard_libraries_are_told_from_the_program_and_its_dependencies() {
+        let standard =
+            ["net/http.(*conn).serve", "fmt.Fprint", "slices.Sort[go.shape.[]a/b.C]", "<std::fs::File>::sync"];
+        assert_eq!(standard.map(is_in_standard_library), [true; 4]);
+        let own = ["main.commit", "go.etcd.io/bbolt.(*Tx).Commit", "store/wal.Append", "raft::step", "log", "db+0x1f0"];
+        assert_eq!(own.map(is_in_standard_library), [false; 6]);
+    }
 }

@@ -1,6 +1,9 @@
 //! What moves cost and how often they fail, and so how many share a run.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
+
+use virtual_backend::cost::CostPart;
 
 use crate::coverage::costs::RUN_COST;
 use crate::trial::{Outcome, Trial};
@@ -10,8 +13,13 @@ const MOVE_FACTOR: u64 = 5;
 /// A longer run keeps its settings for too long, and is slow to minimise.
 const MAX_MOVES: u64 = 24;
 const MIN_MOVES: u64 = 8;
+/// A start that takes this long is mostly computing, which its system calls do not show.
+const DEAR_BOOT_SECONDS: f64 = 3.0;
+const MAX_MOVES_AFTER_DEAR_BOOT: u64 = 64;
 /// Enough to leave one move.
 const MAX_HALVINGS: u32 = MAX_MOVES.ilog2();
+/// A move that has ended a run with a failure again waits for this many turns.
+const TURNS_PER_FAILURE: u64 = 4;
 
 /// Sums over the trials with moves.
 #[derive(Default)]
@@ -22,9 +30,12 @@ pub(crate) struct MoveCosts {
     begun: u64,
     calls_in_moves: u64,
     other_calls: u64,
-    seconds: f64,
+    seconds_in_moves: f64,
+    other_seconds: f64,
     /// How often the number of moves is halved. A common failure comes in every long run, and hides the others.
     halvings: u32,
+    /// By the name of a move, how many failed runs it was the last of.
+    failures: BTreeMap<String, u64>,
 }
 
 impl MoveCosts {
@@ -39,12 +50,23 @@ impl MoveCosts {
         self.begun += trial.moves.len() as u64;
         self.calls_in_moves += in_moves;
         self.other_calls += RUN_COST as u64 + trial.calls.saturating_sub(in_moves);
-        self.seconds += trial.seconds;
+        // A run in real time records no costs.
+        let seconds_in_moves = if trial.cost.calls.is_empty() { trial.seconds } else { trial.cost.of(CostPart::Load) };
+        self.seconds_in_moves += seconds_in_moves;
+        self.other_seconds += trial.seconds - seconds_in_moves;
+        if let (Outcome::Failed(_) | Outcome::Excused, Some(last)) = (&trial.outcome, trial.moves.last()) {
+            *self.failures.entry(last.name.clone()).or_default() += 1;
+        }
         self.halvings = match trial.outcome {
             Outcome::Failed(_) | Outcome::Excused => (self.halvings + 1).min(MAX_HALVINGS),
             Outcome::Passed => self.halvings.saturating_sub(1),
             Outcome::Undecided(_) | Outcome::Error(_) => self.halvings,
         };
+    }
+
+    /// How many turns a move gives up, so that a bug which keeps coming leaves time for the others.
+    pub(crate) fn skipped_turns(&self, name: &str) -> u64 {
+        self.failures.get(name).map_or(0, |failures| (failures - 1) * TURNS_PER_FAILURE)
     }
 
     /// The wall clock only keeps a run from outlasting the search.
@@ -54,7 +76,11 @@ impl MoveCosts {
         if self.begun == 0 {
             return wanted;
         }
-        let fitting = time_left.as_secs_f64() * self.begun as f64 / self.seconds;
+        let boot = self.other_seconds / self.runs as f64;
+        let one_move = self.seconds_in_moves / self.begun as f64;
+        let for_boot = if boot < DEAR_BOOT_SECONDS { 0 } else { (MOVE_FACTOR as f64 * boot / one_move) as u64 };
+        let wanted = wanted.max(for_boot.min(MAX_MOVES_AFTER_DEAR_BOOT));
+        let fitting = (time_left.as_secs_f64() - boot) / one_move;
         (wanted >> self.halvings).min(fitting as u64).max(1)
     }
 }
@@ -70,6 +96,31 @@ mod tests {
         trial.case.sequence.push(Default::default());
         costs.add(&trial);
         costs.moves_per_run(Duration::from_secs(100))
+    }
+
+    #[test]
+    fn a_dear_boot_is_used_up_as_far_as_the_time_allows() {
+        let mut trial = Trial { calls: 1_000_000, moves: vec![Default::default(); 2], ..passed_run() };
+        trial.case.sequence.push(Default::default());
+        trial.cost.calls.insert("n1".into(), trial.calls);
+        trial.seconds = 0.0;
+        trial.add_seconds(CostPart::Boot, 40.0);
+        trial.add_seconds(CostPart::Load, 10.0);
+        let mut costs = MoveCosts::default();
+        costs.add(&trial);
+        assert_eq!([400, 100].map(|seconds| costs.moves_per_run(Duration::from_secs(seconds))), [40, 12]);
+    }
+
+    #[test]
+    fn a_move_that_keeps_failing_gives_up_turns() {
+        let costs = &mut MoveCosts::default();
+        let mut turns_after = |outcome| {
+            moves_after(costs, outcome);
+            costs.skipped_turns("")
+        };
+        let failed = || Outcome::Failed(["a lost write".into()].into());
+        assert_eq!([failed(), Outcome::Passed, failed(), failed()].map(&mut turns_after), [0, 0, 4, 8]);
+        assert_eq!(costs.skipped_turns("another move"), 0);
     }
 
     #[test]

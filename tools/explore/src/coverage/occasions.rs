@@ -50,6 +50,12 @@ struct Sightings {
     misses: u64,
 }
 
+impl Sightings {
+    fn tries(&self) -> u64 {
+        self.hits + TRIES_PER_MISS * self.misses
+    }
+}
+
 impl OccasionPoints {
     pub(crate) fn add(&mut self, trial: &Trial) {
         self.operations += trial.operations;
@@ -69,7 +75,8 @@ impl OccasionPoints {
         }
     }
 
-    /// A point that mostly comes on this occasion. Each gets tries in proportion to how often it was seen there.
+    /// A point that mostly comes on this occasion. Each call on a file gets as many tries as any other, however
+    /// often it comes and whatever comes before it.
     pub(crate) fn next(&self, occasion: &Occasion, rng: &mut Rng) -> Option<Failpoint> {
         let mut all = Vec::from_iter(self.points.iter().filter(|(_, it)| self.is_typical(it, occasion)));
         if *occasion == Occasion::Background {
@@ -81,10 +88,17 @@ impl OccasionPoints {
             }
         }
         let wants_file = rng.chance(FILE_SHARE);
-        let mut turn = |it: &Sightings| {
-            (1 + it.hits + TRIES_PER_MISS * it.misses) * rng.within(100..=400) / it.by_occasion[occasion]
+        let mut tries_by_call = BTreeMap::<_, u64>::new();
+        for (point, it) in &all {
+            *tries_by_call.entry((&point.event, &point.matching)).or_default() += it.tries();
+        }
+        // The crashes of one case see the same tries.
+        tries_by_call.values_mut().for_each(|tries| *tries = (1 + *tries) * rng.within(100..=400));
+        rng.shuffle(&mut all);
+        let turn = |(point, it): &(&Failpoint, &Sightings)| {
+            (point.is_on_file() != wants_file, tries_by_call[&(&point.event, &point.matching)], it.tries())
         };
-        let (point, _) = all.into_iter().min_by_key(|(point, it)| (point.is_on_file() != wants_file, turn(it)))?;
+        let (point, _) = all.iter().copied().min_by_key(turn)?;
         // A power cut before a sync can leave any mix of the changes since the last.
         Some(Failpoint { before: point.is_sync() && rng.chance(0.5), ..point.clone() })
     }
@@ -100,7 +114,7 @@ impl OccasionPoints {
 
     fn is_typical(&self, sightings: &Sightings, occasion: &Occasion) -> bool {
         let there = sightings.by_occasion.get(occasion).copied().unwrap_or(0);
-        self.is_rare(sightings) && there > 1 && 2 * there >= sightings.by_occasion.values().sum()
+        self.is_rare(sightings) && there > 0 && 2 * there >= sightings.by_occasion.values().sum()
     }
 }
 
@@ -152,6 +166,26 @@ mod tests {
             Occasion::Background,
         ];
         all.into_iter().filter(|it| points.next(it, &mut base::Seed(1).rng()).is_some()).collect()
+    }
+
+    #[test]
+    fn a_file_that_is_renamed_once_counts_as_much_as_the_log() {
+        let mut trial = run_with_rename(Some(5_000));
+        let mut restart = DrawnFault::new(&kinds::KILL, 0, 1_000);
+        restart.began_ms = Some(3_500);
+        restart.nodes.push("n2".into());
+        trial.case.faults.push(restart);
+        for context in 0..9 {
+            let mut append = trial.points[0].clone();
+            append.event = "write".into();
+            append.following = Some(context.to_string());
+            trial.points.push(append);
+        }
+        let mut points = OccasionPoints::default();
+        points.add(&trial);
+        let rng = &mut base::Seed(1).rng();
+        let renames = (0..200).filter(|_| points.next(&Occasion::Restart, rng).unwrap().event == "rename").count();
+        assert!((80..120).contains(&renames), "{renames}");
     }
 
     #[test]

@@ -10,7 +10,7 @@ use base::Rng;
 use plan::FromValue;
 
 use crate::case::DrawnFault;
-use crate::coverage::hold_places::{FEW_TRIES, HoldPlaces, PlaceClass, synchronization_words};
+use crate::coverage::hold_places::{FEW_TRIES, HoldPlaces, PlaceClass, is_in_standard_library, synchronization_words};
 use crate::kinds::HOLD;
 
 /// The shortest times for which a thread is held, in units of the time between two operations, or of
@@ -31,6 +31,9 @@ const UPDATE_WORDS: [&str; 12] =
 /// Before a crash, a thread waits long enough for a periodic flush by another.
 const LONG_SPANS_MS: [u64; 4] = [250, 250, 500, 1_200];
 const RANDOM_FUNCTIONS: usize = 6;
+/// Of the holds at many functions, those that may also have some that the requests do not need.
+const RARE_SHARE: f64 = 0.2;
+const MAX_FUNCTIONS: usize = 64;
 
 /// Gives a hold its functions and options. The `earlier` faults of its case count as tries.
 pub(crate) fn aim(places: &HoldPlaces, hold: &mut DrawnFault, earlier: &[DrawnFault], rng: &mut Rng) {
@@ -79,6 +82,42 @@ pub(crate) fn before_crash(places: &HoldPlaces, earlier: &[DrawnFault], rng: &mu
     hold.options.insert("span".into(), format!("{span_ms}ms..{span_ms}ms").literal());
     hold.options.insert("share".into(), "100%".to_string().literal());
     hold
+}
+
+/// A hold without a time or a target, which stops the first thread at each of its places. So many such holds
+/// try each of the program's own functions once. `None` if no thread can be held.
+pub(crate) fn once_each(
+    places: &HoldPlaces,
+    earlier: &[DrawnFault],
+    holds_per_pass: usize,
+    span_ms: u64,
+    rng: &mut Rng,
+) -> Option<DrawnFault> {
+    if !places.can_hold() {
+        return None;
+    }
+    let own_functions = |classes: &[PlaceClass]| {
+        let functions = classes.iter().filter_map(|class| places.classes.get(class)).flatten();
+        Vec::from_iter(functions.filter(|function| !is_in_standard_library(function)))
+    };
+    let mut candidates = own_functions(&[PlaceClass::Synchronization, PlaceClass::Other]);
+    if rng.chance(RARE_SHARE) {
+        candidates.extend(own_functions(&[PlaceClass::Rare]));
+    }
+    // The functions of an interpreter or a virtual machine are not recorded.
+    if candidates.is_empty() {
+        candidates.extend(places.classes.get(&PlaceClass::SystemCall)?);
+    }
+    rng.shuffle(&mut candidates);
+    let taken = BTreeSet::from_iter(earlier.iter().flat_map(|fault| &fault.functions));
+    candidates.sort_by_key(|place| places.tries_of_each.get(*place).unwrap_or(&0) + u32::from(taken.contains(place)));
+    candidates.truncate(candidates.len().div_ceil(holds_per_pass).min(MAX_FUNCTIONS));
+    let mut hold = DrawnFault::new(&HOLD, 0, span_ms);
+    hold.functions = candidates.into_iter().cloned().collect();
+    hold.options.insert("span".into(), format!("{span_ms}ms..{span_ms}ms").literal());
+    hold.options.insert("share".into(), "100%".to_string().literal());
+    hold.options.insert("limit".into(), "1".into());
+    Some(hold)
 }
 
 /// The least tried function with the least tried of the [`UPDATE_WORDS`]. A name that is only that word goes first.

@@ -90,7 +90,10 @@ fn needs_system_calls(failure: &Failure, case: &Case) -> bool {
 fn expectation(kind: FindingKind) -> &'static str {
     match (kind, kind.category()) {
         (FindingKind::NoRecovery, _) => "When the faults are over, the system serves requests again.",
-        (FindingKind::ReplicasDiffer, _) => "When the faults are over, all replicas come to hold the same data.",
+        (FindingKind::LogsDiverge, _) => "All replicas apply the same entry at each index.",
+        (FindingKind::ReplicasDiffer | FindingKind::ReplicaLags, _) => {
+            "When the faults are over, all replicas come to hold the same data."
+        }
         (FindingKind::Anomaly(RequestRace | IgnoredPrecondition | StaleCache), _) => {
             "Two requests at once end as they do one after the other, in either order."
         }

@@ -115,7 +115,8 @@ pub(crate) fn save_all(
     let mut failures = Vec::new();
     while !groups.is_empty() {
         let group = groups.remove(0);
-        let others = Vec::from_iter(groups.extract_if(.., |other| has_same_cause(&group, other)));
+        let is_same_entry = |other: &FailureGroup| has_same_cause(&group, other) || is_same_run(&group, other);
+        let others = Vec::from_iter(groups.extract_if(.., |other| is_same_entry(other)));
         let mut failure = Failure::from_groups(runner.plan, &group, &others);
         let results = read_results(runner, &group.smallest).unwrap_or_default();
         failure.add_results(&results);
@@ -163,6 +164,16 @@ fn has_same_cause(group: &FailureGroup, other: &FailureGroup) -> bool {
         && other.smallest.has_faults_like(&group.smallest)
 }
 
+/// Whether another symptom has only the same run to show, which was not minimised. The trials of an API are
+/// independent, although they share a run.
+fn is_same_run(group: &FailureGroup, other: &FailureGroup) -> bool {
+    let is_as_found = |it: &FailureGroup| it.repeats.is_none() && it.smallest.api_finding(&it.symptom).is_none();
+    is_as_found(group)
+        && is_as_found(other)
+        && group.smallest.number == other.smallest.number
+        && !other.smallest.signature(&other.symptom).is_specific
+}
+
 fn save_plan(plan: &BasePlan, failure: &Failure, trial: &Trial, folder: &Path) -> Result<PathBuf, RunError> {
     let text = plan_text(plan, trial, &failure.headline, &failure.cause())?;
     let is_free = |file: &PathBuf| fs::read(file).map_or(true, |saved| saved == text.as_bytes());
@@ -187,12 +198,17 @@ pub(super) fn plan_text(
     Ok(header + &plan.render_for_saving(&Case { max_calls, ..case.clone() }, &trial.versions)?)
 }
 
-/// The class of each fault. The many calls of a run that was not minimised go unnamed.
+/// The class of each fault. The many calls and functions of a run that was not minimised go unnamed.
 fn fault_names(case: &Case) -> impl Iterator<Item = String> {
     const MAX_NAMED_CALLS: usize = 4;
-    let has_many = case.effective_faults().filter(|fault| fault.is_at_call()).count() > MAX_NAMED_CALLS;
-    let class = move |fault: &DrawnFault| {
-        if has_many && fault.is_at_call() { format!("{} at a call", fault.kind) } else { fault.class() }
+    const MAX_NAMED_HOLDS: usize = 2;
+    let is_hold = |fault: &DrawnFault| !fault.functions.is_empty();
+    let has_many_calls = case.effective_faults().filter(|fault| fault.is_at_call()).count() > MAX_NAMED_CALLS;
+    let has_many_holds = case.effective_faults().filter(|fault| is_hold(fault)).count() > MAX_NAMED_HOLDS;
+    let class = move |fault: &DrawnFault| match fault.class() {
+        _ if has_many_calls && fault.is_at_call() => format!("{} at a call", fault.kind),
+        _ if has_many_holds && is_hold(fault) => fault.kind.to_string(),
+        class => class,
     };
     case.effective_faults().map(class)
 }

@@ -242,6 +242,7 @@ impl TrialRunner<'_> {
             let reason = "with the drawn settings the system stops working even without faults";
             trial.withdraw(FindingKind::NoRecovery, reason);
             trial.withdraw(FindingKind::ReplicasDiffer, reason);
+            trial.withdraw(FindingKind::ReplicaLags, reason);
         }
         Ok(Some(trial))
     }

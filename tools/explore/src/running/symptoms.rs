@@ -9,12 +9,17 @@ use report::{
     AnomalyType, EvidenceKind, EvidenceLine, Finding, FindingCategory, FindingKind, RunResults, SequenceRow,
     SequenceRowKind,
 };
+use sut::stack_trace::StackTrace;
 
 const MAX_LINES: usize = 3;
 const MAX_OUTPUT_LINES: usize = 8;
 const MAX_CHARACTERS: usize = 240;
 /// Words by which programs mark an error in their logs.
 const ERROR_WORDS: [&str; 3] = ["error", "exception", "fatal"];
+
+/// They may be why a system does not recover.
+pub(crate) const OF_REPLICAS: [FindingKind; 3] =
+    [FindingKind::ReplicasDiffer, FindingKind::LogsDiverge, FindingKind::ReplicaLags];
 
 /// The findings that count against the system.
 pub(crate) fn failures(results: &RunResults) -> Vec<Finding> {
@@ -25,7 +30,7 @@ pub(crate) fn failures(results: &RunResults) -> Vec<Finding> {
 pub(crate) fn signatures(results: &RunResults) -> Vec<Signature> {
     let failures = failures(results);
     let has_dead_node = failures.iter().any(|it| matches!(it.kind, FindingKind::NodeExit | FindingKind::Livelock));
-    let do_replicas_differ = failures.iter().any(|it| it.kind == FindingKind::ReplicasDiffer);
+    let do_replicas_differ = failures.iter().any(|it| OF_REPLICAS.contains(&it.kind));
     let is_own_symptom = |finding: &&Finding| match finding.kind {
         FindingKind::NoRecovery => !has_dead_node && !do_replicas_differ,
         FindingKind::LostWrites => false,
@@ -115,7 +120,9 @@ pub(crate) fn evidence(results: &RunResults) -> Vec<String> {
         None if of_tasks.is_empty() => Vec::from_iter(results.reasons.first().cloned()),
         None => of_tasks,
     };
-    if let Some(test) = failures.first().filter(|first| first.kind == FindingKind::FailedTest) {
+    if let Some(test) =
+        failures.first().filter(|it| matches!(it.kind, FindingKind::FailedTest | FindingKind::DataRejected))
+    {
         let output = Vec::from_iter(test.evidence.iter().filter(|line| line.kind == EvidenceKind::Output));
         lines.extend(output[output.len().saturating_sub(MAX_OUTPUT_LINES)..].iter().map(ToString::to_string));
     }
@@ -139,12 +146,37 @@ fn own_explanation(failures: &[Finding]) -> &[EvidenceLine] {
     failures.first().filter(|first| kinds.contains(&first.kind)).map_or(&[], |first| &first.evidence)
 }
 
-/// The busiest thread of a livelock, the top of a stack, or the end of the log.
-fn crash_evidence(crash: &Finding) -> &[EvidenceLine] {
+/// The busiest thread of a livelock, the top of a stack, or the end of the log, unless that hides an exception.
+fn crash_evidence(crash: &Finding) -> Vec<EvidenceLine> {
     let lines = &crash.evidence;
     match lines.get(1) {
-        Some(_) if crash.kind == FindingKind::Livelock => &lines[1..2],
-        Some(line) if line.kind == EvidenceKind::Frame => &lines[..lines.len().min(MAX_LINES + 1)],
-        _ => &lines[lines.len().saturating_sub(MAX_LINES)..],
+        Some(_) if crash.kind == FindingKind::Livelock => lines[1..2].to_vec(),
+        Some(line) if line.kind == EvidenceKind::Frame => lines[..lines.len().min(MAX_LINES + 1)].to_vec(),
+        _ => {
+            let (exceptions, end) = (exceptions(lines), &lines[lines.len().saturating_sub(MAX_LINES)..]);
+            let is_at_end = |line: &EvidenceLine| end.iter().any(|last| last.text.contains(&line.text));
+            if exceptions.iter().step_by(2).all(is_at_end) { end.to_vec() } else { exceptions }
+        }
     }
+}
+
+/// The message and the innermost frame of the last exception in a log, and of its cause.
+fn exceptions(lines: &[EvidenceLine]) -> Vec<EvidenceLine> {
+    let quotes = Vec::from_iter(lines.split(|line| line.kind != EvidenceKind::Log).filter(|quote| !quote.is_empty()));
+    let trace = match quotes[..] {
+        [] => Vec::new(),
+        [end] => {
+            let last = StackTrace::find_all(&Vec::from_iter(end.iter().map(|line| line.text.clone()))).pop();
+            let as_evidence = |text| {
+                let mut line = end[0].clone();
+                line.text = text;
+                line
+            };
+            last.iter().flat_map(StackTrace::quote).map(as_evidence).collect()
+        }
+        // A trace that the end of the log does not show whole is quoted before it.
+        [trace, ..] => trace.to_vec(),
+    };
+    let is_frame = |line: &EvidenceLine| line.text.starts_with(char::is_whitespace);
+    trace.windows(2).filter(|pair| !is_frame(&pair[0]) && is_frame(&pair[1])).flatten().cloned().collect()
 }

@@ -114,7 +114,7 @@ fn stays_degraded(results: &RunResults, load_end: f64) -> bool {
 
 fn may_be_failing_over(case: &Case, results: &RunResults, load_end: f64) -> bool {
     let is_recent = |ms: u64| results.faults.iter().any(|it| load_end - it.end < ms as f64 / 1e3 + MIN_WATCHED_SECONDS);
-    case.failover_ms().is_some_and(is_recent)
+    !case.has_moves() && case.failover_ms().is_some_and(is_recent)
 }
 
 /// Whether the load has ended with every operation answered, and a backlog that shrinks.

@@ -96,12 +96,18 @@ impl SearchState {
         self.trials.iter().map(|trial| trial.number + 1).max().unwrap_or(0)
     }
 
-    /// A case whose run should not take longer than `time_left`.
-    pub(super) fn draw(&mut self, plan: &BasePlan, seed: u64, time_left: Duration) -> Result<Case, RunError> {
+    /// A case whose run should not take longer than `time_left`, and stays well below its `timeout`.
+    pub(super) fn draw(
+        &mut self,
+        plan: &BasePlan,
+        seed: u64,
+        time_left: Duration,
+        timeout: Duration,
+    ) -> Result<Case, RunError> {
         // Beside moves, the others have a small share, which one long run would use up.
         let is_mostly_moves = self.coverage.moves.runs > 0 && plan.applications.is_empty();
-        let rounds = if is_mostly_moves { 1 } else { self.coverage.costs.rounds(plan, time_left) };
-        let moves = self.coverage.moves.moves_per_run(time_left);
+        let rounds = if is_mostly_moves { 1 } else { self.coverage.costs.rounds(plan, time_left.min(timeout / 4)) };
+        let moves = self.coverage.moves.moves_per_run(time_left.min(timeout * 2 / 3));
         let mut context =
             DrawContext { plan, coverage: &mut self.coverage, seed, rounds, moves, is_resumed: self.is_resumed };
         Ok(self.scheduler.draw(&mut context)?)

@@ -69,8 +69,8 @@ impl Workers<'_> {
         let trial = if job.seed == 0 {
             first_run::run(runner, first_seed)?
         } else {
-            let time_left = deadline.saturating_duration_since(Instant::now()).min(runner.timeout / 4);
-            let case = lock(self.state).draw(plan, first_seed.wrapping_add(job.seed), time_left)?;
+            let time_left = deadline.saturating_duration_since(Instant::now());
+            let case = lock(self.state).draw(plan, first_seed.wrapping_add(job.seed), time_left, runner.timeout)?;
             let max_calls = if case.names_operations() { None } else { runner.call_budget() };
             let case = Case { max_calls, ..case };
             runner.run_with_control(case, job.worker, &|| job.is_obsolete())?

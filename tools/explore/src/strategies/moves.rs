@@ -80,6 +80,9 @@ impl Strategy for Moves {
         if !case.has_moves() {
             self.add_move(&MoveScope { count: 1, ..scope }, &mut case, rng);
         }
+        if scope.plan.is_traced {
+            case.set_failover_ms(scope.coverage.failovers.longest_outage_ms(scope.plan));
+        }
         case.has_moves().then(|| complete(case, context, VARIATION, rng))
     }
 
@@ -108,7 +111,8 @@ impl Moves {
     fn add_move(&self, scope: &MoveScope<'_>, case: &mut Case, rng: &mut Rng) -> bool {
         let draws = |hurt: &Hurt, exposure: &Exposure| {
             let name = name_of(hurt, exposure);
-            self.draws.get(&name).unwrap_or(&0) + case.sequence.iter().filter(|it| it.name == name).count() as u64
+            let in_case = case.sequence.iter().filter(|it| it.name == name).count() as u64;
+            self.draws.get(&name).unwrap_or(&0) + in_case + scope.coverage.moves.skipped_turns(&name)
         };
         let mut pairs = Vec::new();
         for hurt in in_turn(HURTS, |hurt| (EXPOSURES.iter().map(|it| draws(hurt, it)).sum(), hurt.interval), rng) {

@@ -1,4 +1,4 @@
-//! Finds the crashes that a restart policy has hidden from the tests.
+//! Finds the crashes that a restart policy has hidden.
 //!
 //! Many services exit on purpose when they lose a dependency, and leave the retry to their policy.
 //! So any fault excuses an exit.
@@ -10,6 +10,8 @@ use std::time::Duration;
 use base::Time;
 use report::{EvidenceLine, Finding, FindingKind};
 
+use super::test_results::read_faults;
+use crate::plan::RunPlan;
 use crate::run_folder::folder::Folder;
 use crate::run_folder::node_text::excerpt;
 use crate::run_folder::output_line::OutputLine;
@@ -19,20 +21,30 @@ use crate::run_folder::record::{FaultRecord, NODE_FINDINGS_FILE};
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
 const QUOTED_LINES: usize = 8;
 
+/// Stores the hidden crashes of a run.
+pub(super) fn check(plan: &RunPlan, folder: &Folder) -> io::Result<()> {
+    let mut lines: Vec<OutputLine> = folder.read_lines(OutputLine::FILE);
+    OutputLine::remove_logs_with_keys(&mut lines);
+    lines.retain(|line| plan.shows_logs || line.is_restart);
+    add_to_node_findings(hidden_crashes(&lines, &read_faults(folder)), folder)
+}
+
 /// For each service, its first failure that no fault explains.
-pub(super) fn hidden_crashes(lines: &[OutputLine], faults: &[FaultRecord]) -> Vec<Finding> {
+fn hidden_crashes(lines: &[OutputLine], faults: &[FaultRecord]) -> Vec<Finding> {
     let mut services = BTreeSet::new();
     let mut findings = Vec::new();
     for line in lines {
         let Some(exit) = &line.failure else { continue };
-        if faults.iter().any(|fault| explains(fault, line.at_ns)) || !services.insert(&line.node) {
+        let is_explained = !line.is_last_exit && faults.iter().any(|fault| explains(fault, line.at_ns));
+        if is_explained || !services.insert(&line.node) {
             continue;
         }
+        let outcome = if line.is_last_exit { "It keeps exiting." } else { "Its restart policy has started it again." };
         let finding = Finding::new(FindingKind::NodeExit)
             .with("node", &line.node)
             .with("exit", exit)
             .with_time(Time(line.at_ns).seconds())
-            .with_evidence(["No fault was in force. Its restart policy has started it again."])
+            .with_evidence([format!("No fault was in force. {outcome}")])
             .with_evidence(log_before(line, lines));
         findings.push(finding);
     }
@@ -40,7 +52,7 @@ pub(super) fn hidden_crashes(lines: &[OutputLine], faults: &[FaultRecord]) -> Ve
 }
 
 /// Stores the crashes of the nodes for which the backend has found no failure.
-pub(super) fn add_to_node_findings(mut crashes: Vec<Finding>, folder: &Folder) -> io::Result<()> {
+fn add_to_node_findings(mut crashes: Vec<Finding>, folder: &Folder) -> io::Result<()> {
     let mut findings: Vec<Finding> = folder.read_json(NODE_FINDINGS_FILE).unwrap_or_default();
     crashes
         .retain(|crash| !findings.iter().any(|known| known.is_failure() && known.field("node") == crash.field("node")));

@@ -10,11 +10,10 @@ use base::Time;
 use report::signature::without_numbers;
 use report::{BlamedRequest, Check, EvidenceLine, Finding, FindingKind, MetricTable, Review, Verdict};
 
-use super::{AssertionRecord, restarts};
+use super::AssertionRecord;
 use crate::plan::RunPlan;
 use crate::run_folder::event::Event;
 use crate::run_folder::folder::Folder;
-use crate::run_folder::output_line::OutputLine;
 use crate::run_folder::record::{FaultRecord, OPTIONAL_FAULTS_FILE};
 use crate::run_folder::test_cases::{self, FailureSpan};
 use crate::run_folder::test_runs::{Refusals, TestOutcome, TestRecord, TestRun};
@@ -65,14 +64,6 @@ impl TestResults {
         }
         findings.extend(self.chosen().filter_map(|(record, runs)| self.failed_checks(record, runs)));
         findings
-    }
-
-    /// The crashes that a restart policy has repaired.
-    pub fn hidden_crashes(&self, folder: &Folder) -> Vec<Finding> {
-        let mut lines: Vec<OutputLine> = folder.read_lines(OutputLine::FILE);
-        OutputLine::remove_logs_with_keys(&mut lines);
-        lines.retain(|line| self.shows_logs || line.is_restart);
-        restarts::hidden_crashes(&lines, &self.faults)
     }
 
     pub fn notes(&self) -> Vec<String> {
@@ -301,7 +292,7 @@ impl TestResults {
 }
 
 /// The faults that have happened. One that was never healed has no record, and lasts to the end.
-fn read_faults(folder: &Folder) -> Vec<FaultRecord> {
+pub(super) fn read_faults(folder: &Folder) -> Vec<FaultRecord> {
     let mut faults: Vec<FaultRecord> = folder.read_lines("faults.jsonl");
     for event in folder.read_lines("events.jsonl") {
         if let Event::FaultBegan { at, id, fault } = event

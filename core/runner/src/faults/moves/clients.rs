@@ -17,6 +17,8 @@ const BACKOFF_DIVISOR: u32 = 6;
 const UNCOUNTED_DIVISOR: u32 = 2;
 /// While only some operations work, as with a leader for each shard, so many more must work in a row.
 const PARTIAL_SERVICE_COUNT: usize = 12;
+/// So many errors in a row are no accident.
+const STEADY_REFUSALS: usize = 5;
 /// How many attempts are kept beyond those that a wait needs.
 const SPARE_ATTEMPTS: usize = 256;
 
@@ -33,6 +35,8 @@ struct FilterState {
     attempts: VecDeque<Attempt>,
     wait_start: Time,
     last_progress: Time,
+    /// Since when each counted operation has been answered with an error, and how many have.
+    refusals: Option<(Time, usize)>,
     /// When the last read, the last write and the last counted operation were sent.
     last_sent: [Time; 3],
     /// Whether the load has had any.
@@ -66,6 +70,7 @@ impl ClientFilter {
         let mut state = lock(&self.0);
         state.wait = Some(wait.clone());
         state.attempts.clear();
+        state.refusals = None;
         state.wait_start = now;
         state.last_progress = now;
     }
@@ -78,6 +83,14 @@ impl ClientFilter {
         let state = lock(&self.0);
         let write = DueOperation::new(Time::ZERO, 0, Request::write(0, 0), None);
         !state.counts(&write) && !state.allows(&write)
+    }
+
+    /// Since when the system has answered all writes of the wait with errors, if it has.
+    pub(super) fn refused_since(&self) -> Option<Time> {
+        let state = lock(&self.0);
+        let (since, count) = state.refusals?;
+        let awaits_writes = matches!(state.wait, Some(MoveWait::Answers(OperationClass::Writes, ..)));
+        (awaits_writes && count >= STEADY_REFUSALS).then_some(since)
     }
 
     pub(super) fn take_news(&self) -> bool {
@@ -144,6 +157,11 @@ impl OperationFilter for ClientFilter {
         if let Some(attempt) = attempt {
             attempt.has_succeeded = Some(has_succeeded);
             state.has_news = true;
+            // A timeout says nothing either way.
+            if completion.error != ErrorKind::Timeout {
+                let (since, count) = state.refusals.unwrap_or((at, 0));
+                state.refusals = (!has_succeeded).then_some((since, count + 1));
+            }
         }
     }
 }
@@ -241,6 +259,20 @@ mod tests {
     fn writes_count_once_the_connected_nodes_serve_all_of_them() {
         assert_eq!(["+x++", "-?-+++", "+++?", "+-+++++++++++++++"].map(is_over), [true; 4]);
         assert_eq!(["++", "333", "+-+++", "+?+++"].map(is_over), [false; 4]);
+    }
+
+    #[test]
+    fn refusals_are_steady_until_a_write_succeeds() {
+        let filter = filter();
+        let answer = |second: u32, completion: Completion| {
+            let at_ms = 1000 * u64::from(second);
+            assert!(filter.admits(&write(at_ms, second, 0)));
+            filter.completed(second, NodeId(0), &completion, Time(at_ms * 1_000_000));
+            filter.refused_since().map(|since| since.nanos() / 1_000_000_000)
+        };
+        let seen = [1, 2, 3, 4, 5].map(|second| answer(second, Completion::info(ErrorKind::Unavailable)));
+        assert_eq!(seen, [None, None, None, None, Some(1)]);
+        assert_eq!(answer(6, Completion::ok(1)), None);
     }
 
     #[test]

@@ -23,11 +23,18 @@ pub(super) struct MoveLimits {
     pub load: Duration,
     recovery: RecoverySettings,
     start_timeout: Duration,
+    /// `virtual.failover`.
+    failover: Option<Duration>,
 }
 
 impl MoveLimits {
     pub(super) fn from_plan(plan: &RunPlan) -> MoveLimits {
-        MoveLimits { load: plan.phases.load, recovery: plan.recovery, start_timeout: plan.system.info().start_timeout }
+        MoveLimits {
+            load: plan.phases.load,
+            recovery: plan.recovery,
+            start_timeout: plan.system.info().start_timeout,
+            failover: plan.settings.document().root().section("virtual").get("failover"),
+        }
     }
 }
 
@@ -45,7 +52,7 @@ pub(super) struct RunningMove {
     /// The faults that end by themselves: after their `lasts`, or when all nodes are restarted.
     self_ending: BTreeSet<u32>,
     is_given_up: bool,
-    replicas: ReplicaWait,
+    pub(super) replicas: ReplicaWait,
     clients: Arc<ClientFilter>,
     record: MoveRecord,
 }
@@ -63,6 +70,7 @@ impl RunningMove {
     pub(super) fn new(
         mut planned: FaultMove,
         clients: Arc<ClientFilter>,
+        replicas: ReplicaWait,
         limits: MoveLimits,
         now: Time,
     ) -> RunningMove {
@@ -87,7 +95,7 @@ impl RunningMove {
             limits,
             self_ending: BTreeSet::new(),
             is_given_up: false,
-            replicas: ReplicaWait::default(),
+            replicas,
             clients,
         }
     }
@@ -96,9 +104,9 @@ impl RunningMove {
         self.planned.fault_ids()
     }
 
-    pub(super) fn into_record(self, now: Time) -> MoveRecord {
+    pub(super) fn record(&self, now: Time) -> MoveRecord {
         let completed = self.index == self.planned.steps.len() && !self.is_given_up;
-        MoveRecord { end_ns: now.nanos(), completed, ..self.record }
+        MoveRecord { end_ns: now.nanos(), completed, divergence: self.replicas.divergence(), ..self.record.clone() }
     }
 
     pub(super) fn advance(
@@ -120,8 +128,14 @@ impl RunningMove {
             MoveStep::Begin(id) if !faults.open.contains(&id) && !faults.armed.contains(&id) => self.give_up(),
             MoveStep::Heal(ids) if ids.iter().any(|id| faults.open.contains(id)) => StepResult::Waiting,
             MoveStep::Wait(wait, _) if self.has_happened(&wait, faults, cluster) => self.go_to(self.index + 1),
+            MoveStep::Wait(MoveWait::Replicas, _) if self.replicas.has_divergence() => {
+                StepResult::Stop(MoveStop::ReplicasDiffer)
+            }
+            MoveStep::Wait(wait, _) if !faults.open.is_empty() && self.is_refused(now) => {
+                self.time_out(&wait, faults, now)
+            }
             MoveStep::Wait(_, limit) if now.since(start) < limit => StepResult::Waiting,
-            MoveStep::Wait(wait, _) => self.time_out(&wait),
+            MoveStep::Wait(wait, _) => self.time_out(&wait, faults, now),
             _ => self.go_to(self.index + 1),
         }
     }
@@ -180,7 +194,7 @@ impl RunningMove {
             *target = self.planned.resolve(target);
         }
         self.clients.begin_wait(&wait, now);
-        self.replicas = ReplicaWait::default();
+        self.replicas.begin();
         if wait != MoveWait::CatchUp {
             return StepResult::Advanced;
         }
@@ -216,7 +230,13 @@ impl RunningMove {
         }
     }
 
-    fn time_out(&mut self, wait: &MoveWait) -> StepResult {
+    /// Whether the system has refused all writes of a wait of the plan for longer than a failover takes.
+    fn is_refused(&self, now: Time) -> bool {
+        let is_steady = |(since, failover): (Time, Duration)| now.since(since) > failover;
+        self.index < self.closing_index && self.clients.refused_since().zip(self.limits.failover).is_some_and(is_steady)
+    }
+
+    fn time_out(&mut self, wait: &MoveWait, faults: &FaultOverview, now: Time) -> StepResult {
         if self.index >= self.closing_index {
             return match wait {
                 MoveWait::CatchUp if self.limits.recovery.every_node => StepResult::Stop(MoveStop::NotReady),
@@ -229,6 +249,8 @@ impl RunningMove {
         }
         match wait {
             MoveWait::Event | MoveWait::CatchUp => self.give_up(),
+            // The next fault could end the refusals, and so hide them.
+            MoveWait::Answers(..) if faults.open.is_empty() && self.is_refused(now) => self.give_up(),
             MoveWait::Replicas if self.replicas.differ() => StepResult::Stop(MoveStop::ReplicasDiffer),
             _ => self.go_to(self.index + 1),
         }

@@ -209,7 +209,7 @@ pub(super) fn kind_of(setting: &str, registry: &Registry) -> Option<TextKind> {
         ["system", "file" | "images" | "input" | "folders"] => TextKind::File,
         ["client", "ca" | "cert" | "key" | "python"] | ["client", "tls", "ca"] => TextKind::Path,
         ["system", "start" | "actions", _] | ["system", "actions", _, "command"] => TextKind::Command,
-        ["system", "ready" | "leader" | "replica", "command"] => TextKind::Command,
+        ["system", "ready" | "leader" | "replica", "command"] | ["system", "replica", "log"] => TextKind::Command,
         ["system", "mapper" | "combiner" | "reducer"] | ["client", "records" | "model"] => TextKind::Command,
         ["system" | "client", key] if COMMANDS.contains(&key) => TextKind::Command,
         ["fixture", "setup" | "teardown"] | ["check", "command"] => TextKind::Command,

@@ -17,7 +17,7 @@ use sut::RunError;
 use super::{PhaseRunner, readiness, replicas};
 use crate::backend::interface::Stages;
 use crate::checking::operation_tally::{FaultPeriod, OperationTally, Tallies};
-use crate::run_folder::end_record::{EndRecord, FinalReadsRecord, UnreadyNode};
+use crate::run_folder::end_record::{EndRecord, FinalReadsRecord, ReplicasRecord, UnreadyNode};
 use crate::run_folder::move_record::{MoveRecord, MoveStop};
 use crate::run_folder::record::FaultRecord;
 use crate::running::final_reads::FinalReads;
@@ -46,8 +46,8 @@ impl PhaseRunner<'_> {
         if settles {
             stages.idle(self.phases.settle)?;
         }
-        if self.checks_end && self.has_move_seen_difference() {
-            record.replicas = replicas::find_difference(self.system.nodes(), self.recovery, stages)?;
+        if self.checks_end {
+            record.replicas = self.follow_up_moves(stages)?;
         }
         if self.phases.final_reads && self.script.is_some() {
             stages.enter("final reads")?;
@@ -73,10 +73,14 @@ impl PhaseRunner<'_> {
         stages.ended(record)
     }
 
-    /// If so, the replicas are compared before a probe can write.
-    fn has_move_seen_difference(&self) -> bool {
+    /// If a move has seen the replicas differ, they are compared before a probe can write.
+    fn follow_up_moves(&self, stages: &mut dyn Stages) -> Result<Option<ReplicasRecord>, RunError> {
         let mut moves = self.folder.iter().flat_map(|folder| folder.read_lines::<MoveRecord>(MoveRecord::FILE));
-        moves.any(|record| record.stop == Some(MoveStop::ReplicasDiffer))
+        match moves.find(|record| record.stop == Some(MoveStop::ReplicasDiffer)).map(|record| record.divergence) {
+            Some(None) => replicas::find_difference(self.system.nodes(), self.recovery, stages),
+            Some(divergence) => Ok(Some(ReplicasRecord { has_logs: true, divergence, ..Default::default() })),
+            None => Ok(None),
+        }
     }
 
     /// Until when a step that begins now is retried.

@@ -1,5 +1,5 @@
 //! Compares the nodes' own copies of the data at the end of a run. Replicas may lag, so they are read
-//! again until each key has been the same on all of them at some moment.
+//! again until each key has been the same on all of them at some moment. Their logs must never differ.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use base::NodeId;
 use sut::RunError;
 
 use crate::backend::interface::Stages;
-use crate::backend::replicas::{Listing, ReplicaComparison, parse};
+use crate::backend::replicas::{Listing, LogComparison, ReplicaComparison, parse};
 use crate::plan::RecoverySettings;
 use crate::run_folder::end_record::ReplicasRecord;
 use crate::run_folder::node_text::{error_excerpt, excerpt};
@@ -22,6 +22,69 @@ const MAX_VALUE_CHARACTERS: usize = 80;
 /// Reads the replicas until they agree or `recovery.timeout` has passed. `None` if fewer than two
 /// nodes are replicas.
 pub(super) fn compare(
+    nodes: usize,
+    recovery: RecoverySettings,
+    stages: &mut dyn Stages,
+) -> Result<Option<ReplicasRecord>, RunError> {
+    let mut logs = LogComparison::default();
+    let Some(mut log_error) = read_logs(nodes, recovery, &mut logs, stages)? else {
+        return compare_data(nodes, recovery, stages);
+    };
+    if let Some(divergence) = logs.divergence() {
+        return Ok(Some(ReplicasRecord { has_logs: true, divergence: Some(divergence), ..Default::default() }));
+    }
+    // Some logs grow without a load.
+    let wanted = logs.latest();
+    let deadline = stages.now() + recovery.timeout;
+    let data = compare_data(nodes, recovery, stages)?;
+    let mut pause = FIRST_PAUSE;
+    loop {
+        log_error = read_logs(nodes, recovery, &mut logs, stages)?.unwrap_or(log_error);
+        // Equal data shows that a shorter log has only been replaced by a snapshot.
+        let is_pending = log_error.is_some() || (data.is_none() && logs.lag_behind(wanted).is_some());
+        if !is_pending || logs.divergence().is_some() || stages.now() >= deadline || stages.is_stopped() {
+            break;
+        }
+        stages.idle(pause.min(deadline.since(stages.now())))?;
+        pause = pause.saturating_mul(2);
+    }
+    let may_lag = data.as_ref().is_none_or(|data| data.differing > 0);
+    let data = data.unwrap_or_default();
+    let no_entry = logs.is_empty().then(|| "`system.replica.log` lists no line like `17 9f3c` on any node".into());
+    Ok(Some(ReplicasRecord {
+        has_logs: !logs.is_empty(),
+        divergence: logs.divergence(),
+        lag: logs.lag_behind(wanted).filter(|_| may_lag),
+        error: data.error.or(log_error).or(no_entry),
+        ..data
+    }))
+}
+
+/// Returns the error of the reads, if any. `None` if fewer than two nodes have a log.
+fn read_logs(
+    nodes: usize,
+    recovery: RecoverySettings,
+    logs: &mut LogComparison,
+    stages: &mut dyn Stages,
+) -> Result<Option<Option<String>>, RunError> {
+    let stopped = stages.stopped_by_damage();
+    let mut errors = Vec::new();
+    let mut read = 0;
+    for node in NodeId::all(nodes).filter(|node| nodes > 1 && !stopped.contains(node)) {
+        match stages.read_replica_log(node)? {
+            Some(Ok(text)) => {
+                logs.add(node, &text);
+                read += 1;
+            }
+            Some(Err(why)) => errors.push(format!("the log of {node} cannot be read: {}", error_excerpt(&why))),
+            None => {}
+        }
+    }
+    let has_logs = read + errors.len() >= 2;
+    Ok(has_logs.then(|| errors.into_iter().next().filter(|_| recovery.every_node || read < 2)))
+}
+
+fn compare_data(
     nodes: usize,
     recovery: RecoverySettings,
     stages: &mut dyn Stages,
@@ -67,7 +130,8 @@ pub(super) fn find_difference(
     recovery: RecoverySettings,
     stages: &mut dyn Stages,
 ) -> Result<Option<ReplicasRecord>, RunError> {
-    let has_difference = |record: &ReplicasRecord| record.error.is_none() && record.differing > 0;
+    let has_difference =
+        |record: &ReplicasRecord| record.divergence.is_some() || (record.error.is_none() && record.differing > 0);
     // Nobody should wait for a copy that cannot be read.
     let first_round = compare(nodes, RecoverySettings { timeout: Duration::ZERO, ..recovery }, stages)?;
     if !first_round.as_ref().is_some_and(has_difference) {
@@ -84,6 +148,7 @@ fn summarize(comparison: &ReplicaComparison) -> ReplicasRecord {
         differing: differing.len() as u64,
         examples: differing.iter().take(MAX_EXAMPLES).map(|key| describe(key, copies)).collect(),
         error: changing.map(|key| format!("the copies differ in keys that keep changing; {}", describe(key, copies))),
+        ..ReplicasRecord::default()
     }
 }
 

@@ -24,6 +24,20 @@ pub(super) const ADVICE: &[Advice] = &[
                longer by design, raise `recovery.timeout`.",
     },
     Advice {
+        kinds: &[LogsDiverge],
+        causes: "An old leader has stored entries under a newer term, a follower has kept entries that never \
+                 committed, or a node has lost entries that it had acknowledged.",
+        next: "Read what the nodes logged around the last change of leader before that index. Make sure that \
+               `system.replica.log` lists only committed entries.",
+    },
+    Advice {
+        kinds: &[ReplicaLags],
+        causes: "The leader keeps sending something that the node refuses, such as one snapshot, or has stopped \
+                 sending to it.",
+        next: "Read the logs of that node and of the leader. If a catch-up takes longer by design, raise \
+               `recovery.timeout`.",
+    },
+    Advice {
         kinds: &[RecoveryNotShown],
         causes: "The test data is used up, the system refuses the request for a reason of its own, or this machine's \
                  disk is full.",

@@ -2,6 +2,7 @@
 
 mod atomics;
 pub(crate) mod breakpoint;
+pub(crate) mod debug_call;
 pub(crate) mod frames;
 pub(super) mod instructions;
 pub(crate) mod nr;

@@ -2,6 +2,7 @@
 
 pub(crate) mod breakpoint;
 mod cpuid;
+pub(crate) mod debug_call;
 pub(crate) mod frames;
 pub(super) mod instructions;
 pub(crate) mod nr;

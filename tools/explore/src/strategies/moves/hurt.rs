@@ -1,5 +1,6 @@
 //! The ways to hurt a node. Each is one file, and an entry in [`HURTS`].
 
+mod busy_leader;
 mod crash;
 mod crash_after_action;
 mod crash_in_action;
@@ -9,7 +10,9 @@ mod crash_in_snapshot;
 mod damage;
 mod empty_disk;
 mod held_commit;
+mod held_leader;
 mod isolation;
+mod overtaken_commit;
 mod slow_network;
 mod slow_sync;
 
@@ -27,6 +30,9 @@ pub(super) const HURTS: &[Hurt] = &[
     crash_in_action::CRASH_IN_ACTION,
     crash_after_action::CRASH_AFTER_ACTION,
     held_commit::HELD_COMMIT,
+    held_leader::HELD_LEADER,
+    overtaken_commit::OVERTAKEN_COMMIT,
+    busy_leader::BUSY_LEADER,
     damage::DAMAGE,
     empty_disk::EMPTY_DISK,
 ];

@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::case::DrawnStep;
+use crate::case::{DrawnMove, DrawnStep};
 use crate::kinds::WIPE;
 use crate::testing::{DrySearch, cluster, read, run_with_rename, run_with_threads, services};
 use crate::trial::Trial;
@@ -47,6 +47,19 @@ fn each_hurt_combines_with_each_exposure() {
         }
         search.plan.render(&case).unwrap();
     }
+}
+
+#[test]
+fn a_third_of_the_moves_leave_their_node_alive() {
+    let cases = search(etcd("")).cases(&MOVES);
+    let is_gentle = |case: &Case, drawn: &DrawnMove| {
+        let name = drawn.name.split(',').next().unwrap();
+        ["held-leader", "overtaken-commit", "busy-leader"].contains(&name)
+            && drawn.fault_indexes().all(|index| !case.faults[index].kind.restarts)
+    };
+    let moves = Vec::from_iter(cases.iter().flat_map(|case| case.sequence.iter().map(|drawn| is_gentle(case, drawn))));
+    let share = moves.iter().filter(|is_gentle| **is_gentle).count() as f64 / moves.len() as f64;
+    assert!((0.3..0.5).contains(&share), "{share}");
 }
 
 #[test]

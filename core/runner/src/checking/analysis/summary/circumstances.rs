@@ -33,7 +33,10 @@ pub(super) fn relevant_faults<'r>(facts: &FailureFacts<'r>) -> Vec<&'r FaultReco
     if faults.is_empty() {
         return vec![last];
     }
-    faults.sort_by_key(|fault| Reverse(relevance(facts, fault)));
+    // Of the crashes before a wrong read, the last is the likeliest to have lost the write.
+    let is_wrong_answer = matches!(facts.finding.kind, FindingKind::Anomaly(_) | FindingKind::LostWrites);
+    let lateness = |fault: &FaultRecord| if is_wrong_answer && is_destructive(fault) { fault.start_ns } else { 0 };
+    faults.sort_by_key(|fault| Reverse((relevance(facts, fault), lateness(fault))));
     let has_hit = facts.call_hit_by(faults[0]).is_some();
     let is_in_force = distance(faults[0]).is_zero();
     faults.retain(|fault| match facts.call_hit_by(fault) {
@@ -59,7 +62,7 @@ fn is_destructive(fault: &FaultRecord) -> bool {
 }
 
 /// The criteria, the weightiest first.
-fn relevance(facts: &FailureFacts<'_>, fault: &FaultRecord) -> [bool; 7] {
+fn relevance(facts: &FailureFacts<'_>, fault: &FaultRecord) -> [bool; 8] {
     let overlaps = |from: Time, to: Time| Time(fault.start_ns) <= to && from <= Time(fault.end_ns);
     [
         facts.call_hit_by(fault).is_some(),
@@ -68,6 +71,7 @@ fn relevance(facts: &FailureFacts<'_>, fault: &FaultRecord) -> [bool; 7] {
         fault.nodes.iter().any(|node| facts.finding.field("node") == Some(node.as_str())),
         facts.span.is_none_or(|(from, to)| overlaps(from, to)),
         is_destructive(fault),
+        is_destructive(fault) && facts.requests.iter().any(|request| fault.nodes.contains(&request.node)),
         facts.requests.iter().any(|request| overlaps(request.sent, request.done)),
     ]
 }

@@ -80,7 +80,10 @@ pub(super) fn details(facts: &FailureFacts<'_>) -> Vec<String> {
     let own_words = own_words.map(|line| facts.names.rename(&line.text));
     let lines = match facts.finding.kind {
         FindingKind::Anomaly(anomaly) => anomalies::details(facts, anomaly),
-        FindingKind::ReplicasDiffer | FindingKind::PreloadDamaged => own_words.take(3).collect(),
+        FindingKind::ReplicasDiffer | FindingKind::ReplicaLags | FindingKind::PreloadDamaged => {
+            own_words.take(3).collect()
+        }
+        FindingKind::DataRejected => own_words.take(1).chain(last_output(facts.finding)).collect(),
         FindingKind::NoRecovery if !facts.requests.is_empty() => vec![outage(facts.finding)],
         // The assertion. Without a single test, the message is only a guess at the line that matters.
         FindingKind::FailedTest if facts.finding.field("test").is_some() => {
@@ -94,6 +97,12 @@ pub(super) fn details(facts: &FailureFacts<'_>) -> Vec<String> {
     };
     let lines = lines.iter().filter(|line| !line.is_empty()).take(MAX_DETAILS);
     lines.map(|line| shortened(line, MAX_LINE_CHARACTERS)).collect()
+}
+
+/// The end of what a command has printed.
+fn last_output(finding: &Finding) -> Vec<String> {
+    let output = Vec::from_iter(finding.evidence.iter().filter(|line| line.kind == EvidenceKind::Output));
+    output[output.len().saturating_sub(MAX_DETAILS - 1)..].iter().map(ToString::to_string).collect()
 }
 
 /// What no longer works. The sentence has the error already.
