@@ -29,5 +29,11 @@ fn the_other_goroutines_run_and_collect_garbage_during_a_hold() {
         let digest = bench.digest();
         bench.assize(&["run", "plan.toml"]).expect(0);
         assert_eq!(bench.digest(), digest);
+        if flags == "-ldflags=" {
+            // The runtime calls this helper even while it takes the goroutine to be in a system call.
+            let plan = PLAN.replace("main.commit", "gosave_systemstack_switch").replace("limit = 1", "limit = 500");
+            bench.write("helper.toml", &plan.replace("1500ms..1500ms", "1ms..1ms"));
+            bench.assize(&["run", "helper.toml"]).expect(0);
+        }
     }
 }

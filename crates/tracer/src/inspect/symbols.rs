@@ -17,8 +17,8 @@ pub(crate) struct Module {
     pub name: String,
     /// Sorted by offset.
     pub functions: Vec<Function>,
-    /// Set for a program of Go 1.17 or later.
-    go_runtime: Option<GoRuntime>,
+    /// Set for a program of Go 1.17 or later, with the addresses of its Go functions outside the runtime.
+    go_runtime: Option<(GoRuntime, BTreeSet<u64>)>,
 }
 
 pub(crate) struct Function {
@@ -89,9 +89,11 @@ impl Module {
         Module { name: name.into(), functions: functions(data).unwrap_or_default(), go_runtime: go_runtime(data) }
     }
 
-    /// Go's runtime in a process that has this function at this address.
+    /// Go's runtime in a process that has this function at this address. `None` for C code, and for the
+    /// runtime's own helpers, whose names may have no package: they may run outside any goroutine.
     pub(super) fn go_runtime(&self, function: &Function, address: u64) -> Option<GoRuntime> {
-        Some(self.go_runtime?.moved_by(address.wrapping_sub(function.address)))
+        let (runtime, own_functions) = self.go_runtime.as_ref()?;
+        own_functions.contains(&function.address).then(|| runtime.moved_by(address.wrapping_sub(function.address)))
     }
 
     /// The index of the function that begins at this offset.
@@ -196,9 +198,10 @@ fn functions(data: &[u8]) -> Option<Vec<Function>> {
     Some(functions)
 }
 
-fn go_runtime(data: &[u8]) -> Option<GoRuntime> {
+fn go_runtime(data: &[u8]) -> Option<(GoRuntime, BTreeSet<u64>)> {
     let (table, text) = go_table(&ElfFile64::<Endianness>::parse(data).ok()?)?;
-    go_functions::runtime(table, text)
+    let own_functions = go_functions::read(table, text)?.into_iter().map(|(address, _)| address);
+    Some((go_functions::runtime(table, text)?, own_functions.collect()))
 }
 
 /// The table of a Go program, and the start of its Go code if that is known.

@@ -162,21 +162,20 @@ fn crash_evidence(crash: &Finding) -> Vec<EvidenceLine> {
 
 /// The message and the innermost frame of the last exception in a log, and of its cause.
 fn exceptions(lines: &[EvidenceLine]) -> Vec<EvidenceLine> {
-    let quotes = Vec::from_iter(lines.split(|line| line.kind != EvidenceKind::Log).filter(|quote| !quote.is_empty()));
-    let trace = match quotes[..] {
-        [] => Vec::new(),
-        [end] => {
-            let last = StackTrace::find_all(&Vec::from_iter(end.iter().map(|line| line.text.clone()))).pop();
-            let as_evidence = |text| {
-                let mut line = end[0].clone();
-                line.text = text;
-                line
-            };
-            last.iter().flat_map(StackTrace::quote).map(as_evidence).collect()
-        }
-        // A trace that the end of the log does not show whole is quoted before it.
-        [trace, ..] => trace.to_vec(),
-    };
     let is_frame = |line: &EvidenceLine| line.text.starts_with(char::is_whitespace);
+    let mut quotes = lines.rsplit(|line| line.kind != EvidenceKind::Log).filter(|quote| !quote.is_empty());
+    let Some(end) = quotes.next() else { return Vec::new() };
+    // A trace that the end of the log does not show whole is quoted before it.
+    let trace = quotes.next().filter(|quote| quote.iter().any(is_frame)).map_or_else(|| last_trace(end), <[_]>::to_vec);
     trace.windows(2).filter(|pair| !is_frame(&pair[0]) && is_frame(&pair[1])).flatten().cloned().collect()
+}
+
+fn last_trace(log: &[EvidenceLine]) -> Vec<EvidenceLine> {
+    let trace = StackTrace::find_all(&Vec::from_iter(log.iter().map(|line| line.text.clone()))).pop();
+    let as_evidence = |text| {
+        let mut line = log[0].clone();
+        line.text = text;
+        line
+    };
+    trace.iter().flat_map(StackTrace::quote).map(as_evidence).collect()
 }

@@ -53,6 +53,7 @@ struct FailureFacts<'r> {
     slow_faults: Vec<u32>,
     /// Whether the workload's script injects faults, each for one of its trials. Then only one is the failure's.
     has_trials: bool,
+    has_moves: bool,
     admin: &'r [AdminRecord],
     names: &'r ServiceNames,
 }
@@ -92,6 +93,7 @@ impl StoredRun {
                 fault_facts: &self.fault_facts,
                 slow_faults: selection::slow_faults(self, finding, &results.faults),
                 has_trials: self.plan.system.driver_properties().has_script && self.plan.faults.is_empty(),
+                has_moves: !self.plan.moves.is_empty(),
                 admin: &self.admin,
                 names: &names,
             };

@@ -78,6 +78,7 @@ fn summary_of(
         fault_facts: &FaultFactsById::default(),
         slow_faults: Vec::new(),
         has_trials: false,
+        has_moves: true,
         admin: &[],
         names: &names(),
     })
@@ -259,8 +260,16 @@ fn fault_phrase(fault: &FaultRecord, facts: Vec<FaultFacts>) -> String {
         fault_facts: &FaultFactsById::from_lines(facts),
         slow_faults: Vec::new(),
         has_trials: false,
+        has_moves: true,
         admin: &[],
         names: &names(),
     };
     fault_phrases::describe(&facts, fault)
+}
+
+#[test]
+fn replicas_that_differ_after_moves_name_the_last_faults() {
+    let faults = [fault(1, "kill"), fault(3, "kill"), fault(5, "pause"), fault(7, "pause")];
+    let circumstances = summary_of(FindingKind::ReplicasDiffer, &[], &faults, &[]).circumstances;
+    assert!(circumstances.contains("paused") && !circumstances.contains("killed"), "{circumstances}");
 }
