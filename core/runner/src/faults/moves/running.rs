@@ -131,7 +131,9 @@ impl RunningMove {
             MoveStep::Wait(MoveWait::Replicas, _) if self.replicas.has_divergence() => {
                 StepResult::Stop(MoveStop::ReplicasDiffer)
             }
-            MoveStep::Wait(wait, _) if !faults.open.is_empty() && self.is_refused(now) => {
+            MoveStep::Wait(wait, _)
+                if !faults.open.is_empty() && (self.is_refused(now) || self.follows_failed_reads()) =>
+            {
                 self.time_out(&wait, faults, now)
             }
             MoveStep::Wait(_, limit) if now.since(start) < limit => StepResult::Waiting,
@@ -234,6 +236,15 @@ impl RunningMove {
     fn is_refused(&self, now: Time) -> bool {
         let is_steady = |(since, failover): (Time, Duration)| now.since(since) > failover;
         self.index < self.closing_index && self.clients.refused_since().zip(self.limits.failover).is_some_and(is_steady)
+    }
+
+    /// Whether this is a wait for writes right after one for reads that was in vain.
+    fn follows_failed_reads(&self) -> bool {
+        let awaits = |index: usize, wanted: OperationClass| matches!(self.planned.steps[index], MoveStep::Wait(MoveWait::Answers(class, ..), _) if class == wanted);
+        self.index < self.closing_index
+            && self.record.timeouts.last() == Some(&self.index)
+            && awaits(self.index - 1, OperationClass::Reads)
+            && awaits(self.index, OperationClass::Writes)
     }
 
     fn time_out(&mut self, wait: &MoveWait, faults: &FaultOverview, now: Time) -> StepResult {
