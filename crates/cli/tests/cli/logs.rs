@@ -35,6 +35,15 @@ fn lost_records_are_invalid_and_a_retention_excuses_only_the_head() {
 
 #[test]
 #[ignore = "slow: cargo xtask test"]
+fn a_loss_is_the_headline_with_the_crash_that_has_caused_it() {
+    testkit::require!(virtual time);
+    testkit::require!(&["python3"]);
+    let output = run(&Bench::new(), "tail", &["phases.load=8s"]).expect(1);
+    output.says(&["acknowledged writes are lost: client 0 polled", "the server was killed"]);
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
 fn forgotten_commits_get_a_note() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);

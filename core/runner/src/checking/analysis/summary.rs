@@ -41,6 +41,8 @@ struct FailureFacts<'r> {
     finding: &'r Finding,
     /// Empty unless it is an anomaly.
     anomaly: AnomalyFacts,
+    /// The title of the run's finding about lost writes, which counts them.
+    loss: Option<&'r str>,
     /// In order of sending.
     requests: Vec<NamedRequest>,
     /// The calls that served them.
@@ -73,6 +75,7 @@ impl StoredRun {
         let namer = RequestNamer::from_run(self);
         let mut anomalies = check.into_iter().flat_map(|check| (0..check.anomalies.len()).map(move |at| (check, at)));
         let mut spans = results.whole_timeline.problem_spans.iter();
+        let loss = results.findings.iter().find(|it| it.kind == FindingKind::LostWrites).map(Finding::title);
         let mut signatures = BTreeSet::new();
         for finding in &mut results.findings {
             let anomaly = if matches!(finding.kind, FindingKind::Anomaly(_)) { anomalies.next() } else { None };
@@ -86,6 +89,7 @@ impl StoredRun {
             let facts = FailureFacts {
                 finding,
                 anomaly: anomaly.map(|(check, index)| AnomalyFacts::collect(self, check, index)).unwrap_or_default(),
+                loss: loss.as_deref(),
                 span: selection::span(finding, &requests, on_timeline, self.plan.client.timeout),
                 requests,
                 calls,

@@ -30,6 +30,7 @@ pub(super) fn describe(facts: &FailureFacts<'_>, anomaly: AnomalyType) -> String
     let name = facts.finding.field("anomaly").unwrap_or(anomaly.title());
     let labels = listed(facts.last_requests().iter().map(NamedRequest::label));
     let own_sentence = match anomaly {
+        _ if facts.anomaly.is_of_logs => Some(of_logs(facts, anomaly, name)),
         Duplicate => repeated_write(facts),
         IsolationAnomaly => Some(of_transactions(facts, name)),
         Oversold | StockTooHigh | StockTooLow | MoneyMade | MoneyLost | CounterTooLow | CounterTooHigh | WrongSum
@@ -128,6 +129,14 @@ pub(super) fn repeated_write(facts: &FailureFacts<'_>) -> Option<String> {
         let [write, read] = [write, read].map(|request| facts.label(request));
         Some(format!("{write} was sent {}, but {read} returned {element} {}", times(sent), times(count)))
     })
+}
+
+/// A poll returns many records, so only those of the conclusion are quoted. A log that has lost its tail gives
+/// the same offsets again.
+fn of_logs(facts: &FailureFacts<'_>, anomaly: AnomalyType, name: &str) -> String {
+    let shows_loss =
+        matches!(anomaly, AnomalyType::InconsistentOffset | AnomalyType::LostValue | AnomalyType::PollSkipped);
+    format!("{}: {}", facts.loss.filter(|_| shows_loss).unwrap_or(name), conclusion(facts, anomaly))
 }
 
 /// Many writes make an amount, so one is named for all.

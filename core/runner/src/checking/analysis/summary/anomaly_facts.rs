@@ -25,6 +25,8 @@ pub(super) struct AnomalyFacts {
     pub wrong_field: Option<WrongField>,
     /// For the same: whether its location is a sentence about its requests.
     pub names_requests: bool,
+    /// Whether the objects are logs.
+    pub is_of_logs: bool,
     /// For the user's own model and rules.
     pub custom: ViolationFacts,
 }
@@ -60,7 +62,7 @@ impl AnomalyFacts {
         let hints = if index == 0 { run.checker.hints(events) } else { Vec::new() };
         let story = anomaly.story.strip_suffix(&hints[..]).unwrap_or(&anomaly.story).to_vec();
         let conclusion = workload.conclusion(&Anomaly { story, ..anomaly.clone() }).map(String::from);
-        AnomalyFacts { conclusion, ..AnomalyFacts::default() }
+        AnomalyFacts { conclusion, is_of_logs: run.checker.is_of_logs(), ..AnomalyFacts::default() }
     }
 }
 

@@ -71,6 +71,7 @@ fn summary_of(
     summarize(FailureFacts {
         finding: &finding,
         anomaly: AnomalyFacts::default(),
+        loss: None,
         requests: requests.to_vec(),
         calls: calls.iter().map(|call| LabelledCall { call, label: call.name.clone() }).collect(),
         span: selection::span(&finding, requests, None, Duration::from_secs(2)),
@@ -253,6 +254,7 @@ fn fault_phrase(fault: &FaultRecord, facts: Vec<FaultFacts>) -> String {
     let facts = FailureFacts {
         finding: &Finding::new(FindingKind::NoRecovery),
         anomaly: AnomalyFacts::default(),
+        loss: None,
         requests: Vec::new(),
         calls: Vec::new(),
         span: None,
