@@ -10,6 +10,7 @@ pub const HTTP: Target = (decode, || recordings("http"));
 pub const POSTGRES: Target = (decode, || recordings("postgres"));
 pub const MYSQL: Target = (decode, || recordings("mysql"));
 pub const REDIS: Target = (decode, || recordings("redis"));
+pub const KAFKA: Target = (decode, || recordings("kafka"));
 pub const TURNS: Target = (decode, || recordings("turns"));
 
 fn decode(input: &[u8]) {

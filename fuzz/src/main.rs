@@ -113,6 +113,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("postgres-calls", call_decoders::POSTGRES),
     ("mysql-calls", call_decoders::MYSQL),
     ("redis-calls", call_decoders::REDIS),
+    ("kafka-calls", call_decoders::KAFKA),
     ("turn-calls", call_decoders::TURNS),
     ("output", local::OUTPUT),
     ("site-path", local::SITE_PATH),

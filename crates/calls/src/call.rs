@@ -80,6 +80,8 @@ pub enum CallProtocol {
     Redis,
     /// Anything else: a call is what the client sends until the server answers, or one of its messages.
     Turns,
+    /// Kafka's protocol.
+    Kafka,
 }
 
 /// What a call does, as far as its text shows.

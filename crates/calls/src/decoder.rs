@@ -5,9 +5,10 @@ use std::time::Duration;
 use crate::CallEvent;
 use crate::framing::StreamData;
 use crate::http::HttpDecoder;
+use crate::kafka::{KafkaDecoder, KafkaTopics};
 use crate::mysql::MysqlDecoder;
 use crate::postgres::PostgresDecoder;
-use crate::protocol::{DecodedCalls, EventSink, MAX_OPEN_CALLS, ProtocolDecoder};
+use crate::protocol::{Decoded, DecodedCalls, EventSink, MAX_OPEN_CALLS, ProtocolDecoder, Undecodable};
 use crate::redis::RedisDecoder;
 use crate::tls::{self, TlsDetector};
 use crate::turns::TurnDecoder;
@@ -23,6 +24,7 @@ pub struct CallDecoder {
     server_bytes: u64,
     is_mid_stream: bool,
     now: Duration,
+    shared_topics: Option<KafkaTopics>,
 }
 
 impl CallDecoder {
@@ -42,13 +44,18 @@ impl CallDecoder {
         self.now = now;
     }
 
+    /// Shares the names of Kafka's topics with other connections. It must come before the data.
+    pub fn share_topics(&mut self, topics: &KafkaTopics) {
+        self.shared_topics.get_or_insert_with(|| topics.clone());
+    }
+
     /// Decodes the client's next bytes, and appends the events to `out`.
     pub fn client_data(&mut self, data: &[u8], out: &mut Vec<CallEvent>) {
         let Some(first_byte) = data.first() else { return };
         if self.is_at_start() {
-            self.protocol = detect_at_start(*first_byte);
+            self.protocol = detect_at_start(*first_byte, self.shared_topics.as_ref());
         } else if self.is_mid_stream && self.protocol.is_none() && !self.turns.awaits_reply() {
-            self.protocol = detect_mid_stream(data);
+            self.protocol = detect_mid_stream(data, self.shared_topics.as_ref());
         }
         if !self.is_mid_stream && self.client_bytes == 0 {
             self.turns.detect_broker(*first_byte, self.server_bytes > 0);
@@ -102,9 +109,9 @@ impl CallDecoder {
 }
 
 /// The only candidate. It gives up within a few bytes if it is the wrong one.
-fn detect_at_start(first_byte: u8) -> Option<Box<dyn ProtocolDecoder>> {
+fn detect_at_start(first_byte: u8, topics: Option<&KafkaTopics>) -> Option<Box<dyn ProtocolDecoder>> {
     match first_byte {
-        0 => Some(Box::<PostgresDecoder>::default()),
+        0 => Some(Box::new(PostgresOrKafka::Undecided(Vec::new(), topics.cloned()))),
         b'*' => Some(Box::<RedisDecoder>::default()),
         b'A'..=b'Z' => Some(Box::<HttpDecoder>::default()),
         tls::HANDSHAKE | tls::APPLICATION_DATA => Some(Box::<TlsDetector>::default()),
@@ -112,12 +119,55 @@ fn detect_at_start(first_byte: u8) -> Option<Box<dyn ProtocolDecoder>> {
     }
 }
 
-fn detect_mid_stream(data: &[u8]) -> Option<Box<dyn ProtocolDecoder>> {
+fn detect_mid_stream(data: &[u8], topics: Option<&KafkaTopics>) -> Option<Box<dyn ProtocolDecoder>> {
     if let Some(decoder) = PostgresDecoder::join(data) {
         return Some(Box::new(decoder));
     }
     if let Some(decoder) = MysqlDecoder::join(data) {
         return Some(Box::new(decoder));
     }
-    detect_at_start(*data.first()?)
+    detect_at_start(*data.first()?, topics)
+}
+
+/// Both begin with a length of four bytes.
+#[derive(Debug)]
+enum PostgresOrKafka {
+    /// With the bytes so far.
+    Undecided(Vec<u8>, Option<KafkaTopics>),
+    Decided(Box<dyn ProtocolDecoder>),
+}
+
+impl ProtocolDecoder for PostgresOrKafka {
+    fn read_client(&mut self, data: &mut StreamData<'_>, events: &mut EventSink<'_>) -> Decoded {
+        let (start, topics) = match self {
+            Self::Decided(decoder) => return decoder.read_client(data, events),
+            Self::Undecided(start, topics) => (start, topics),
+        };
+        start.extend(data.take_up_to(1));
+        let is_kafka = match start.get(4..).unwrap_or_default() {
+            // PostgreSQL's version 3 reads as Kafka's `Metadata`. A parameter's name follows, or a correlation id.
+            [] | [0] | [0, 3] | [0, 3, _] | [0, 3, _, _] => return Ok(()),
+            [0, 3, .., next] => !next.is_ascii_alphabetic() && *next != b'_',
+            [first, ..] => *first == 0,
+        };
+        let mut decoder: Box<dyn ProtocolDecoder> = match is_kafka {
+            true => Box::new(KafkaDecoder::new(topics.take().unwrap_or_default())),
+            false => Box::<PostgresDecoder>::default(),
+        };
+        let mut start = StreamData { bytes: start, position: data.position - start.len() as u64 };
+        while !start.bytes.is_empty() {
+            decoder.read_client(&mut start, events)?;
+        }
+        *self = Self::Decided(decoder);
+        Ok(())
+    }
+
+    fn read_server(&mut self, data: &mut StreamData<'_>, events: &mut EventSink<'_>) -> Decoded {
+        let Self::Decided(decoder) = self else { return Err(Undecodable) };
+        decoder.read_server(data, events)
+    }
+
+    fn is_in_transaction(&self) -> bool {
+        matches!(self, Self::Decided(decoder) if decoder.is_in_transaction())
+    }
 }

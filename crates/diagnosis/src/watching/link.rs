@@ -170,6 +170,7 @@ fn comes_with_load(protocol: CallProtocol, error: &str) -> bool {
         // Too many connections in all or of a user, a lock's timeout, a deadlock, and a user's quota.
         CallProtocol::Mysql => matches!(code, "1040" | "1203" | "1205" | "1213" | "1226"),
         CallProtocol::Redis => matches!(code, "OOM" | "BUSY"),
+        CallProtocol::Kafka => matches!(code, "REQUEST_TIMED_OUT" | "THROTTLING_QUOTA_EXCEEDED"),
         _ => false,
     }
 }

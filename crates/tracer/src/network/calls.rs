@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use base::{NodeId, Rng, Time};
-use calls::{Call, CallDecoder, CallEvent, CallProtocol, CallReply, TlsContent};
+use calls::{Call, CallDecoder, CallEvent, CallProtocol, CallReply, KafkaTopics, TlsContent};
 use fault::{CallEffect, CallFilter, Flow};
 
 use super::client_words::ClientWords;
@@ -30,6 +30,7 @@ pub(crate) struct CallWatcher {
     /// The client and the server of each plain HTTP request so far.
     pub http_links: BTreeSet<(usize, usize)>,
     pub(super) client_words: ClientWords,
+    kafka_topics: KafkaTopics,
     next_id: u64,
 }
 
@@ -104,6 +105,7 @@ impl CallWatcher {
         rng: &mut Rng,
     ) -> Vec<(usize, Interruption)> {
         let mut interruptions = Vec::new();
+        connection.decoder.share_topics(&self.kafka_topics);
         for event in connection.decode(write) {
             let link = connection.link;
             let answered;
