@@ -81,13 +81,18 @@ fn a_time_limit_stops_a_hard_search_with_what_is_known() {
 fn a_memory_limit_holds_for_a_search() {
     let bench = Bench::new();
     bench.write("hard.jsonl", &hard());
-    let limit = idle_megabytes(&bench) + 30;
+    let at_start = peak(&bench, &["check", "--time-limit", "20ms", "hard.jsonl"]).1 / 1_000_000;
+    // Its table doubles, so it uses at least a third of this room.
+    let limit = at_start + 150;
     let (ended, most) = peak(&bench, &["check", "--memory-limit", &format!("{limit}MB"), "hard.jsonl"]);
     let ended = ended.expect(2);
     assert!(ended.out.contains(&format!("the memory limit of {limit}MB")), "{}", ended.out);
     assert!(ended.out.contains("it is consistent up to there"), "{}", ended.out);
     assert!(most < (limit + 6) * 1_000_000, "{most} bytes");
-    assert!(most > (limit - 30) * 1_000_000, "{most} bytes: it was stopped long before it had to be");
+    assert!(
+        most > (at_start + 25) * 1_000_000,
+        "{most} bytes, from {at_start} MB: it was stopped long before it had to be"
+    );
 }
 
 #[test]
