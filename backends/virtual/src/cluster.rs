@@ -664,8 +664,10 @@ impl Restartable for VirtualCluster<'_> {
 
     fn own_exit(&mut self, node: NodeId) -> Option<NodeExit> {
         // A node that refuses damaged files would only refuse them again.
-        let is_own = !self.is_in_setup(node) && !self.may_stop_on_damage(node);
-        let (name, exit) = self.unexpected_exit(node).filter(|_| is_own)?;
+        if self.is_in_setup(node) || self.may_stop_on_damage(node) {
+            return None;
+        }
+        let (name, exit) = self.unexpected_exit(node)?;
         Some(node_exit(exit).with_program(name.as_deref()))
     }
 }

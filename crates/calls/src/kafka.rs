@@ -214,7 +214,10 @@ fn body_size(header: &[u8]) -> Decoded<BodySize> {
 /// Other protocols begin with a length and zeros too, ZooKeeper's for one. So the first request must be a usual one.
 fn request_body_size(header: [u8; REQUEST_HEADER_BYTES], is_first: bool) -> Decoded<BodySize> {
     let field = |at: usize| u16::from_be_bytes([header[at], header[at + 1]]);
-    let (key, version, client_id_bytes) = (field(4), field(6), field(12) as i16);
+    let key = field(4);
+    let version = field(6);
+    // It is -1 without an id.
+    let client_id_bytes = field(12) as i16;
     let size = body_size(&header)?;
     require(key <= MAX_KEY && version <= MAX_VERSION && (-1..=size.length as i64).contains(&client_id_bytes.into()))?;
     let is_current = find_api(key).is_some() && (key > FETCH || version >= 3);

@@ -296,11 +296,12 @@ impl FaultScheduler {
 
     /// A node that exits before the load is a mistake of the plan, or a crash that no fault explains.
     fn supervise(&mut self, cluster: &mut dyn Cluster, journal: &Journal<'_>) -> Result<(), RunError> {
+        if self.start.is_none() || self.is_interrupted {
+            return Ok(());
+        }
         let now = cluster.now();
         let is_healed = self.is_healed();
-        let Some(nodes) = cluster.as_restartable().filter(|_| self.start.is_some() && !self.is_interrupted) else {
-            return Ok(());
-        };
+        let Some(nodes) = cluster.as_restartable() else { return Ok(()) };
         for line in self.supervisor.poll(now, is_healed, nodes) {
             journal.folder().append(OutputLine::FILE)?.push(&line)?;
         }

@@ -58,6 +58,23 @@ fn a_move_whose_event_never_comes_is_not_completed_and_the_run_is_unknown() {
 }
 
 #[test]
+fn a_wait_for_writes_ends_at_once_where_reads_have_just_failed() {
+    testkit::require!(virtual time);
+    let bench = Bench::new();
+    let seconds_of_move = |first_wait: &str| {
+        let steps = format!(
+            "{{ kind = 'pause', target = 'all' }}, {{ wait = '{first_wait}', within = '2s' }}, \
+             {{ wait = 'writes', within = '12s' }}"
+        );
+        run(&bench, &[&format!("faults.moves=[{{ steps = [{steps}] }}]"), "phases.load=60s"]).expect(0);
+        let record = &moves(&bench)[0];
+        (record["end_ns"].as_u64().unwrap() - record["start_ns"].as_u64().unwrap()) / 1_000_000_000
+    };
+    assert!(seconds_of_move("reads") < 12);
+    assert!(seconds_of_move("writes") >= 14);
+}
+
+#[test]
 fn a_fault_keeps_its_own_length_unless_the_load_is_too_short() {
     testkit::require!(virtual time);
     let bench = Bench::new();

@@ -458,8 +458,10 @@ impl FunctionBreakpoints {
         let function = &module.functions[id.function];
         let name = module.show(function);
         log::debug!("{thread}: is held for {span} ns at `{name}`");
-        let entry = self.held_at[thread.id].filter(|_| !function.is_line && !self.tests.contains(thread));
-        match entry.and_then(|address| module.go_runtime(function, address)) {
+        if function.is_line || self.tests.contains(thread) {
+            return FunctionHit::Held(span);
+        }
+        match self.held_at[thread.id].and_then(|entry| module.go_runtime(function, entry)) {
             Some(runtime) if self.goroutines.begin(thread, &name, runtime, span) => FunctionHit::Passes,
             _ => FunctionHit::Held(span),
         }

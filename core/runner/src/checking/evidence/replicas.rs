@@ -30,7 +30,10 @@ fn failure(run: &EvidenceSource<'_>, record: &ReplicasRecord) -> Option<(Finding
         let later = (*count > 1).then(|| format!("{} later indexes differ too", count - 1));
         return Some((finding.with_evidence([format!("index {index}: {entries}")]).with_evidence(later), reason));
     }
-    let example = record.examples.first().filter(|_| record.error.is_none())?;
+    if record.error.is_some() {
+        return None;
+    }
+    let example = record.examples.first()?;
     let count = format!("{} of {} keys", record.differing, record.keys);
     let summary = format!("{count} have not converged. If the system needs longer, raise `recovery.timeout`.");
     let (finding, reason) = match &record.lag {

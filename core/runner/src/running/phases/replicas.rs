@@ -27,9 +27,9 @@ pub(super) fn compare(
     stages: &mut dyn Stages,
 ) -> Result<Option<ReplicasRecord>, RunError> {
     let mut logs = LogComparison::default();
-    let Some(mut log_error) = read_logs(nodes, recovery, &mut logs, stages)? else {
+    if read_logs(nodes, recovery, &mut logs, stages)?.nodes_with_log < 2 {
         return compare_data(nodes, recovery, stages);
-    };
+    }
     if let Some(divergence) = logs.divergence() {
         return Ok(Some(ReplicasRecord { has_logs: true, divergence: Some(divergence), ..Default::default() }));
     }
@@ -38,35 +38,42 @@ pub(super) fn compare(
     let deadline = stages.now() + recovery.timeout;
     let data = compare_data(nodes, recovery, stages)?;
     let mut pause = FIRST_PAUSE;
-    loop {
-        log_error = read_logs(nodes, recovery, &mut logs, stages)?.unwrap_or(log_error);
+    let log_error = loop {
+        let log_error = read_logs(nodes, recovery, &mut logs, stages)?.error;
         // Equal data shows that a shorter log has only been replaced by a snapshot.
         let is_pending = log_error.is_some() || (data.is_none() && logs.lag_behind(wanted).is_some());
         if !is_pending || logs.divergence().is_some() || stages.now() >= deadline || stages.is_stopped() {
-            break;
+            break log_error;
         }
         stages.idle(pause.min(deadline.since(stages.now())))?;
         pause = pause.saturating_mul(2);
-    }
-    let may_lag = data.as_ref().is_none_or(|data| data.differing > 0);
+    };
+    let has_equal_data = data.as_ref().is_some_and(|data| data.differing == 0);
+    let lag = if has_equal_data { None } else { logs.lag_behind(wanted) };
     let data = data.unwrap_or_default();
     let no_entry = logs.is_empty().then(|| "`system.replica.log` lists no line like `17 9f3c` on any node".into());
     Ok(Some(ReplicasRecord {
         has_logs: !logs.is_empty(),
         divergence: logs.divergence(),
-        lag: logs.lag_behind(wanted).filter(|_| may_lag),
+        lag,
         error: data.error.or(log_error).or(no_entry),
         ..data
     }))
 }
 
-/// Returns the error of the reads, if any. `None` if fewer than two nodes have a log.
+/// One read of each node's log.
+struct LogRound {
+    nodes_with_log: usize,
+    /// Why the logs cannot be compared.
+    error: Option<String>,
+}
+
 fn read_logs(
     nodes: usize,
     recovery: RecoverySettings,
     logs: &mut LogComparison,
     stages: &mut dyn Stages,
-) -> Result<Option<Option<String>>, RunError> {
+) -> Result<LogRound, RunError> {
     let stopped = stages.stopped_by_damage();
     let mut errors = Vec::new();
     let mut read = 0;
@@ -80,8 +87,10 @@ fn read_logs(
             None => {}
         }
     }
-    let has_logs = read + errors.len() >= 2;
-    Ok(has_logs.then(|| errors.into_iter().next().filter(|_| recovery.every_node || read < 2)))
+    let nodes_with_log = read + errors.len();
+    let has_enough = !recovery.every_node && read >= 2;
+    let error = if has_enough { None } else { errors.into_iter().next() };
+    Ok(LogRound { nodes_with_log, error })
 }
 
 fn compare_data(

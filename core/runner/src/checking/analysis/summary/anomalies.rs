@@ -136,7 +136,11 @@ pub(super) fn repeated_write(facts: &FailureFacts<'_>) -> Option<String> {
 fn of_logs(facts: &FailureFacts<'_>, anomaly: AnomalyType, name: &str) -> String {
     let shows_loss =
         matches!(anomaly, AnomalyType::InconsistentOffset | AnomalyType::LostValue | AnomalyType::PollSkipped);
-    format!("{}: {}", facts.loss.filter(|_| shows_loss).unwrap_or(name), conclusion(facts, anomaly))
+    let title = match facts.loss {
+        Some(loss) if shows_loss => loss,
+        _ => name,
+    };
+    format!("{title}: {}", conclusion(facts, anomaly))
 }
 
 /// Many writes make an amount, so one is named for all.

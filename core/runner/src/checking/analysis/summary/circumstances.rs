@@ -24,7 +24,7 @@ const DESTRUCTIVE: [&str; 7] =
     ["kill", "power-cut", "wipe", "kill-process", "flip-bit", "truncate-file", "rolling-restart"];
 
 /// What is found by comparing replicas, and has no time.
-const OF_REPLICAS: [FindingKind; 4] =
+const FOUND_BY_COMPARISON: [FindingKind; 4] =
     [FindingKind::ReplicasDiffer, FindingKind::LogsDiverge, FindingKind::ReplicaLags, FindingKind::DataRejected];
 
 /// In order of time: those that hit the requests' calls or were in force, or else the last one before.
@@ -33,7 +33,7 @@ pub(super) fn relevant_faults<'r>(facts: &FailureFacts<'r>) -> Vec<&'r FaultReco
     let distance = |fault: &FaultRecord| from.since(Time(fault.end_ns));
     let mut faults = Vec::from_iter(facts.faults.iter().filter(|it| it.has_begun() && Time(it.start_ns) <= to));
     let Some(last) = faults.iter().copied().max_by_key(|fault| fault.end_ns) else { return Vec::new() };
-    if facts.span.is_none() && facts.has_moves && OF_REPLICAS.contains(&facts.finding.kind) {
+    if facts.span.is_none() && facts.has_moves && FOUND_BY_COMPARISON.contains(&facts.finding.kind) {
         // Moves compare the replicas again and again, and end when they differ.
         faults.sort_by_key(|fault| fault.start_ns);
         return faults.split_off(faults.len().saturating_sub(MAX_FAULTS));
