@@ -11,12 +11,6 @@ const PLAN: &str = "testbed = 'virtual'\nseed = 1\nload.rate = '10/s'\nphases = 
     [[faults.at]]\nat = '0s'\nlasts = '2s'\nkind = 'hold'\ntarget = 'n1'\nfunctions = ['main.commit']\n\
     span = '1500ms..1500ms'\nshare = '100%'\nlimit = 1\n";
 
-/// With such a runtime, a hold stops the whole program.
-fn has_old_go() -> bool {
-    let version = String::from_utf8(Command::new("go").args(["env", "GOVERSION"]).output().unwrap().stdout).unwrap();
-    version.trim().split('.').nth(1).and_then(|minor| minor.parse::<u32>().ok()).is_some_and(|minor| minor < 22)
-}
-
 #[test]
 #[ignore = "slow: cargo xtask test"]
 fn the_other_goroutines_run_and_collect_garbage_during_a_hold() {
@@ -31,7 +25,7 @@ fn the_other_goroutines_run_and_collect_garbage_during_a_hold() {
         assert!(go.current_dir(bench.path(".")).status().unwrap().success());
         bench.assize(&["run", "plan.toml"]).expect(0);
         let log = std::fs::read_to_string(bench.path("runs/latest/nodes/n1/log")).unwrap();
-        assert!(log.trim() == "overtaken by 30" || has_old_go(), "{log}");
+        assert_eq!(log.trim(), "overtaken by 30");
         let digest = bench.digest();
         bench.assize(&["run", "plan.toml"]).expect(0);
         assert_eq!(bench.digest(), digest);

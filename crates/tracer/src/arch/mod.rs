@@ -62,8 +62,10 @@ pub(crate) enum DebugTrap {
     Ready,
     /// It waits for its old registers.
     Finished,
-    /// The call has returned, or was refused.
-    Other,
+    /// The runtime does not make the call here.
+    Refused,
+    /// The call has returned.
+    Returned,
 }
 
 /// The registers by which a stack is unwound.

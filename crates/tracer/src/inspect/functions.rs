@@ -303,7 +303,6 @@ impl FunctionBreakpoints {
 impl FunctionBreakpoints {
     pub fn add_thread(&mut self, thread: ThreadId) {
         self.held_at.insert(thread, None);
-        self.goroutines.forget(thread);
         self.held_after_call.insert(thread, None);
         self.held_after_mutex.insert(thread, None);
     }
@@ -319,6 +318,7 @@ impl FunctionBreakpoints {
     pub fn forget_code(&mut self, process: Pid) {
         self.code.remove(&process);
         self.tests.forget(process);
+        self.goroutines.forget(process);
     }
 
     /// A process may lack breakpoints, as after it has opened a library.
@@ -421,7 +421,11 @@ impl FunctionBreakpoints {
 impl FunctionBreakpoints {
     /// Handles a thread's `SIGTRAP`; `None` if none of these breakpoints has caused it.
     pub fn hit(&mut self, thread: &Thread, processes: &Processes, now: Time) -> Option<FunctionHit> {
-        let Some((site, function)) = self.rewind_to_breakpoint(thread) else { return self.goroutines.advance(thread) };
+        let Some((site, function)) = self.rewind_to_breakpoint(thread) else {
+            let step = self.goroutines.advance(thread)?;
+            self.held_at[thread.id] = step.returns_to;
+            return Some(step.hit);
+        };
         let point = HoldPoint::Function(function);
         let was_held = self.held_at[thread.id].take_if(|address| *address == site.address).is_some();
         if self.tests.contains(thread) && !self.can_race_in_test(thread, processes) {

@@ -17,7 +17,7 @@ pub(crate) struct Module {
     pub name: String,
     /// Sorted by offset.
     pub functions: Vec<Function>,
-    /// Set for a program of Go 1.22 or later, with the addresses of its Go functions outside the runtime.
+    /// Set for a Go program, with the addresses of its Go functions outside the runtime.
     go_runtime: Option<(GoRuntime, BTreeSet<u64>)>,
 }
 
@@ -79,9 +79,6 @@ impl Segment {
 
 /// The start of an `.eh_frame_hdr` as all linkers write it: version 1, and numbers of four bytes.
 const UNWIND_TABLE_HEADER: [u8; 4] = [1, 0x1b, 0x03, 0x3b];
-
-/// Earlier runtimes may move a call that a debugger has injected to another thread.
-const GO_WITH_PINNED_CALLS: u32 = 22;
 
 /// Compilers add these to the name of a function that they have specialised.
 const CLONE_SUFFIXES: [&str; 4] = [".isra.", ".constprop.", ".lto_priv.", ".llvm."];
@@ -203,16 +200,9 @@ fn functions(data: &[u8]) -> Option<Vec<Function>> {
 
 fn go_runtime(data: &[u8]) -> Option<(GoRuntime, BTreeSet<u64>)> {
     let file = ElfFile64::<Endianness>::parse(data).ok()?;
-    let (table, text) = go_table(&file).filter(|_| go_minor_version(&file) >= Some(GO_WITH_PINNED_CALLS))?;
+    let (table, text) = go_table(&file)?;
     let own_functions = go_functions::read(table, text)?.into_iter().map(|(address, _)| address);
     Some((go_functions::runtime(table, text)?, own_functions.collect()))
-}
-
-/// The 22 of `go1.22.3`.
-fn go_minor_version(file: &ElfFile64<'_, Endianness>) -> Option<u32> {
-    let info = file.section_by_name(".go.buildinfo")?.data().ok()?;
-    let rest = &info[info.windows(4).position(|bytes| bytes == b"go1.")? + 4..];
-    str::from_utf8(&rest[..rest.iter().take_while(|byte| byte.is_ascii_digit()).count()]).ok()?.parse().ok()
 }
 
 /// The table of a Go program, and the start of its Go code if that is known.

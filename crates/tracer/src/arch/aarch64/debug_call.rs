@@ -10,19 +10,15 @@ impl DebugCall {
         None
     }
 
-    pub fn trap(&self) -> Option<DebugTrap> {
-        match *self {}
+    pub fn trap(_: Tid) -> Option<DebugTrap> {
+        None
     }
 
-    pub fn call_and_trap(&self, _function: u64) {
-        match *self {}
-    }
+    pub fn call_and_trap(_: Tid, _function: u64) {}
 
-    pub fn call_last(&self, _function: u64) {
-        match *self {}
-    }
+    pub fn call_last(_: Tid, _function: u64) {}
 
-    pub fn restore(self) {
+    pub fn restore(self, _: Tid) {
         match self {}
     }
 }

@@ -11,9 +11,8 @@ use crate::kernel::Memory;
 const MIN_FREE_STACK_BYTES: u64 = 512;
 const WORD_BYTES: u64 = 8;
 
-/// A thread in the protocol, with the registers that it had before.
+/// The registers that a goroutine had before it entered the protocol.
 pub(crate) struct DebugCall {
-    tid: Tid,
     general: user_regs_struct,
     vectors: Box<user_fpregs_struct>,
 }
@@ -35,34 +34,36 @@ impl DebugCall {
         // The size of the arguments, two words below the return address.
         memory.write(general.rsp - 3 * WORD_BYTES, &0_u64).ok()?;
         call(tid, entry, 0)?;
-        Some(DebugCall { tid, general, vectors })
+        Some(DebugCall { general, vectors })
     }
 
     /// Why the thread has stopped.
-    pub fn trap(&self) -> Option<DebugTrap> {
-        Some(match Registers::read(self.tid)?.general().r12 {
+    pub fn trap(tid: Tid) -> Option<DebugTrap> {
+        Some(match Registers::read(tid)?.general().r12 {
             0 => DebugTrap::Ready,
+            8 => DebugTrap::Refused,
             16 => DebugTrap::Finished,
-            _ => DebugTrap::Other,
+            _ => DebugTrap::Returned,
         })
     }
 
     /// Calls a function without arguments, which returns to the trap at which the thread is.
-    pub fn call_and_trap(&self, function: u64) {
-        call(self.tid, function, 1);
+    pub fn call_and_trap(tid: Tid, function: u64) {
+        call(tid, function, 1);
     }
 
     /// Calls one that returns behind that trap.
-    pub fn call_last(&self, function: u64) {
-        call(self.tid, function, 0);
+    pub fn call_last(tid: Tid, function: u64) {
+        call(tid, function, 0);
     }
 
-    pub fn restore(self) {
-        let Some(now) = Registers::read(self.tid) else { return };
-        let user_regs_struct { rip, rsp, .. } = now.general();
-        Registers(user_regs_struct { rip, rsp, ..self.general }).write(self.tid);
+    /// Gives the registers to the thread that has the goroutine now. That thread keeps its thread-local storage.
+    pub fn restore(self, tid: Tid) {
+        let Some(now) = Registers::read(tid) else { return };
+        let user_regs_struct { rip, rsp, fs_base, gs_base, .. } = now.general();
+        Registers(user_regs_struct { rip, rsp, fs_base, gs_base, ..self.general }).write(tid);
         // SAFETY: the kernel reads the structure, which lives on.
-        unsafe { libc::ptrace(libc::PTRACE_SETFPREGS, i32::from(self.tid), 0, &raw const *self.vectors) };
+        unsafe { libc::ptrace(libc::PTRACE_SETFPREGS, i32::from(tid), 0, &raw const *self.vectors) };
     }
 }
 
