@@ -128,6 +128,12 @@ const STEPS: &[Step] = &[
         run: products::run,
     },
     Step {
+        name: "kafka",
+        promise: "each variant of Kafka fails and its control passes, searches find two of them, and a running cluster is left as it was",
+        runs: 1,
+        run: |acceptance| crate::kafka::install().and_then(|()| ignored_tests("kafka::", acceptance)),
+    },
+    Step {
         name: "fixes",
         promise: "of ten published fixes, at least eight are found within 60 CPU-seconds each when they are taken out of raft-rs",
         runs: 1,
@@ -377,6 +383,7 @@ pub fn assize() -> Command {
     let mut command =
         Command::new(root().join(std::env::var_os(BINARY_VARIABLE).unwrap_or("target/release/assize".into())));
     command.current_dir(root()).stdin(Stdio::null());
+    command.env("KAFKA_HOME", std::env::var_os("KAFKA_HOME").unwrap_or(crate::kafka::home().into()));
     command
 }
 

@@ -38,6 +38,8 @@ const NEEDS: &[(&str, &str)] = &[
     ("node", "nodejs"),
     ("/usr/bin/eslint", "eslint"),
     ("/usr/bin/tsc", "node-typescript"),
+    ("javac", "default-jdk-headless"),
+    ("mvn", "maven"),
     ("gdb", "gdb"),
     ("go", "golang-go"),
     ("/usr/lib/python3/dist-packages/pytest_cov", "python3-pytest-cov"),

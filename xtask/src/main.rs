@@ -8,6 +8,7 @@ mod docker;
 mod fuzz;
 mod install;
 mod javascript;
+mod kafka;
 mod lines;
 mod pgo;
 mod pictures;

@@ -20,7 +20,7 @@ use std::thread::ScopedJoinHandle;
 
 use crate::accept::api;
 use crate::docker::Docker;
-use crate::{all_errors, fuzz, install, javascript, output, python, root, site, skips, step};
+use crate::{all_errors, fuzz, install, javascript, kafka, output, python, root, site, skips, step};
 use checklist::{Checklist, FAILED, NOT_RUN, Settings};
 use nextest::Nextest;
 use tiers::Tier;
@@ -164,7 +164,8 @@ impl TestRun {
 
     fn install(&self) {
         let packages = || install::run().or_else(|why| skips::add("installing packages", &why));
-        self.step(INSTALL, || all_errors([packages(), python::install()]));
+        let kafka = || kafka::install().or_else(|why| skips::add("installing Kafka", &why));
+        self.step(INSTALL, || all_errors([packages(), python::install(), kafka()]));
     }
 
     /// Starts an engine only if we may change the machine.

@@ -724,6 +724,9 @@ fn run_phases(
         let run_state = run_state.into_inner();
         return saved_start::save(&run_state.nodes, run_state.journal.folder());
     }
+    if let Some(world) = shared.borrow_mut().world.world_mut().filter(|_| settings.takes_shortcuts) {
+        world.limit_local_loops();
+    }
     let tls = system.tls().settings(&system.servers(site));
     let dialer = Dialer {
         shared: Rc::clone(shared),

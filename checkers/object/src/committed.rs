@@ -5,15 +5,17 @@ use std::collections::BTreeMap;
 
 use check_report::words::client;
 use check_types::AnomalyType;
-use history::object::{Call, NOTHING, ObjectAction, Objects};
+use history::object::{Call, NOTHING, ObjectAction, Objects, POLLS};
 
 use super::Findings;
+use crate::log::{POLL, SEND, records};
 
 /// Finds consumers that resumed too far ahead.
 pub(super) fn check_offsets(history: &Objects, findings: &mut Findings) {
     // A commit counts from its invocation, and a resume from its completion.
     let moment = |(i, call): (usize, &Call)| match call.action {
         ObjectAction::Commit => Some((call.invoked, i)),
+        ObjectAction::Log if is_transaction_with_poll(history, i) => Some((call.invoked, i)),
         ObjectAction::Assign if call.is_ok() && call.result != NOTHING => Some((call.completed, i)),
         _ => None,
     };
@@ -24,6 +26,17 @@ pub(super) fn check_offsets(history: &Objects, findings: &mut Findings) {
     for (_, i) in moments {
         let call = &history.calls[i];
         let list = history.list(call);
+        if call.action == ObjectAction::Log {
+            // Nobody knows what this one has polled, so any later offset may be right.
+            if !call.is_ok() {
+                return;
+            }
+            for poll in records(history, i, POLL) {
+                let highest = highest.entry(poll.log).or_default();
+                *highest = (*highest).max(poll.offset.saturating_add(1));
+            }
+            continue;
+        }
         if call.action == ObjectAction::Commit {
             for pair in list.chunks_exact(2) {
                 let highest = highest.entry(pair[0]).or_default();
@@ -44,4 +57,10 @@ pub(super) fn check_offsets(history: &Objects, findings: &mut Findings) {
             }
         }
     }
+}
+
+/// Such a transaction may commit the offsets of what it has polled.
+fn is_transaction_with_poll(history: &Objects, index: usize) -> bool {
+    let call = &history.calls[index];
+    call.argument == POLLS && call.may_have_happened() && records(history, index, SEND).next().is_some()
 }

@@ -5,8 +5,9 @@
 //! The version order is the order of offsets. It is known from every poll, because a poll returns
 //! only committed records even if its own transaction aborts, and from the sends that committed.
 //! Transactions are not isolated, so their sends may interleave (G0). `visibility` checks which
-//! records a poll may see.
+//! records a poll may see, and `remarks` counts what the rules allow.
 
+mod remarks;
 mod visibility;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +17,7 @@ use check_types::AnomalyType;
 use history::Outcome;
 use history::object::{KEEPS_POSITIONS, NOTHING, ObjectAction, Objects, SUBSCRIBES};
 
+pub use self::remarks::LogRemarks;
 use super::{Exactness, Findings, Object, committed};
 
 /// Logs that are sent to and polled from.
@@ -31,16 +33,16 @@ pub static KAFKA_WITH_RETENTION: Object =
     Object { decide: |history, _| decide(Logs { has_retention: true, ..Logs::from_history(history) }), ..KAFKA };
 
 /// The kinds of entries in the list of an operation.
-const SEND: i64 = 0;
-const POLL: i64 = 1;
+pub(crate) const SEND: i64 = 0;
+pub(crate) const POLL: i64 = 1;
 const REBALANCE: i64 = 2;
 
 /// One record sent or polled.
 #[derive(Clone, Copy)]
-struct Record {
+pub(crate) struct Record {
     call: usize,
-    log: i64,
-    offset: i64,
+    pub log: i64,
+    pub offset: i64,
     value: i64,
 }
 
@@ -80,7 +82,7 @@ fn decide(mut logs: Logs<'_>) -> Findings {
 }
 
 /// The entries of one kind in an operation.
-fn records(history: &Objects, call: usize, kind: i64) -> impl Iterator<Item = Record> {
+pub(crate) fn records(history: &Objects, call: usize, kind: i64) -> impl Iterator<Item = Record> {
     let operation = &history.calls[call];
     let list = if operation.action == ObjectAction::Log { history.list(operation) } else { &[] };
     let entries = list.chunks_exact(4).filter(move |entry| entry[0] == kind);

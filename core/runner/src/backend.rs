@@ -2,12 +2,13 @@
 //!
 //! - [`interface`]: the traits.
 //! - [`journal`]: records the run, and the [`machine`]; [`stop`] ends it early.
-//! - Before the load: [`fault_support`], [`snapshot_cache`], [`startup`] with [`listeners`], [`fixture`], [`tls`],
-//!   [`addresses`].
+//! - Before the load: [`fault_support`], [`build`], [`snapshot_cache`], [`startup`] with [`listeners`], [`fixture`],
+//!   [`tls`], [`addresses`].
 //! - During it: [`leader`], [`log_follower`], [`online`].
 //! - After it: [`logs`], [`replicas`].
 
 pub mod addresses;
+pub(crate) mod build;
 pub(crate) mod fault_support;
 pub mod fixture;
 pub(crate) mod interface;

@@ -166,7 +166,7 @@ pub(crate) struct OracleSettings {
     pub command_timeout: Duration,
 }
 
-/// The runner's part of the fixture: generated data, snapshots and coverage.
+/// The runner's part of the fixture: generated data, snapshots, coverage and the build.
 #[derive(Default)]
 pub(crate) struct FixtureSettings {
     pub datasets: Vec<workload::records::Dataset>,
@@ -175,13 +175,15 @@ pub(crate) struct FixtureSettings {
     /// Set while a snapshot is made: the run ends after the setup.
     pub stops_after_setup: bool,
     pub coverage: Option<coverage::CoverageSettings>,
+    pub build: Option<crate::backend::build::Build>,
 }
 
 impl RunPlan {
     /// One sentence for each dependency that this machine lacks. Other hosts are checked by the run.
     pub fn missing_here(&self) -> Vec<String> {
         if !self.has_remote_nodes {
-            return self.system.missing();
+            let for_build = self.fixture.build.as_ref().and_then(|build| build.inputs().err());
+            return self.system.missing().into_iter().chain(for_build).collect();
         }
         let missing = self.system.programs().missing_dependencies();
         missing.iter().map(|missing| format!("{} is missing; {}", missing.what, missing.way_out)).collect()

@@ -244,6 +244,8 @@ pub struct DeploymentInfo {
     pub reviews_logs: bool,
     /// What its [`cluster_init`](Lifecycle::cluster_init) has printed for the templates.
     pub init_output: InitOutput,
+    /// What `{build}` stands for, once the plan's `[build]` is made. All copies share it.
+    pub build_folder: std::sync::Arc<std::sync::OnceLock<PathBuf>>,
 }
 
 impl DeploymentInfo {
@@ -269,7 +271,13 @@ impl DeploymentInfo {
             needs_every_disk: false,
             reviews_logs: false,
             init_output: InitOutput::default(),
+            build_folder: Default::default(),
         }
+    }
+
+    /// The placeholder `{build}` with its value, if the plan has a build.
+    pub fn build_placeholder(&self) -> Option<(&'static str, String)> {
+        Some(("{build}", self.build_folder.get()?.display().to_string()))
     }
 
     /// How many nodes clients send to. They are the first ones.

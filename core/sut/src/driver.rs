@@ -184,6 +184,11 @@ pub trait ClientPrograms {
         None
     }
 
+    /// A shell command that removes what the clients have created in a system that outlives the run.
+    fn teardown_command(&self, _servers: &Servers<'_>) -> Option<String> {
+        None
+    }
+
     /// The folders that clients create outside the run folder. They are removed after the run.
     fn created_folders(&self, _servers: &Servers<'_>) -> Vec<PathBuf> {
         Vec::new()

@@ -52,6 +52,7 @@ impl<'a> NodeTemplates<'a> {
             ("{majority}".to_string(), (info.nodes / 2 + 1).to_string()),
         ];
         values.extend(info.init_output.values());
+        values.extend(info.build_placeholder().map(|(name, folder)| (name.to_string(), folder)));
         let own = [(String::new(), node), ("self.".to_string(), node)];
         let roles = info.roles.iter().map(|role| (format!("{}.", role.name), NodeId(role.nodes.start as u16)));
         let all = NodeId::all(info.nodes).map(|other| (format!("n{}.", other.index() + 1), other));

@@ -78,6 +78,7 @@ pub mod object {
 }
 
 pub use check_consistency::model::{LINEARIZABLE, MODELS, Model, check};
+pub use check_object::log::LogRemarks;
 pub use check_report::initial::InitialSetting;
 pub use check_report::{Anomaly, AnomalyKind, Isolation, IsolationAnomaly, Report, explain, picture};
 #[doc(inline)]

@@ -164,6 +164,11 @@ impl Workload {
         if self.name == "kafka" && !events.contains_text("poll") {
             return Some("the history has no poll, so it cannot show a lost record".to_string());
         }
+        if self.name == "kafka" {
+            let remarks = check_object::log::LogRemarks::from_history(&history::object::from_events(events).ok()?);
+            let sentences = remarks.sentences(events.functions().any(|function| function == "txn"));
+            return (!sentences.is_empty()).then(|| sentences.join("; "));
+        }
         let is_register = self.settings.iter().any(|(name, _)| *name == register::TUPLES);
         (is_register && !request.settings.contains_key(register::TUPLES)).then(|| register::remark(events)).flatten()
     }

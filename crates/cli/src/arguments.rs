@@ -181,7 +181,7 @@ pub enum Command {
     },
     /// Undo what killed runs left behind, and free disk space
     ///
-    /// Runs their pending heals, removes saved first starts, and with `--keep` removes old runs.
+    /// Runs their pending heals, removes builds and saved first starts, and with `--keep` removes old runs.
     Clean {
         /// Also remove all but the newest N runs that passed. Other runs and baselines stay
         #[arg(long, value_name = "N")]

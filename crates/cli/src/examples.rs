@@ -98,6 +98,8 @@ examples! {
         "log-wrong.toml" "log.py" "log.toml" "right.py" "right.toml" "wrong.py" "wrong.toml";
     "streams", "Redis streams with a consumer group, checked by a model of your own":
         "plan.toml" "streams.py";
+    "orders", "a shop that consumes its orders from Kafka, with a worker that may repeat them":
+        "plan.toml" "Shop.java";
     "tasks", "background tasks on Celery and Redis in Compose, and two usual mistakes":
         "compose.yaml" "make-images.sh" "plan.toml" "web.py" "worker.py";
     "vault", "a service with security findings, and one without":

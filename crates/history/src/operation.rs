@@ -84,6 +84,10 @@ functions! {
     Submit = 20, "submit", mutates;
     /// Assigns logs to a consumer, and returns their committed offsets.
     Assign = 21, "assign", reads;
+    /// Makes a consumer a member of a group, which shares these logs.
+    Subscribe = 22, "subscribe", reads;
+    /// Replaces a client by a new one, without a clean shutdown.
+    Crash = 23, "crash", reads;
 }
 
 impl Function {

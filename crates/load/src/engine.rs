@@ -431,6 +431,7 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
         let engine = &mut *self.engine;
         let process = engine.processes.get(next.process);
         let (group, id, free_since) = (process.group, process.id, process.free_since);
+        engine.network.set_process(group, process.number);
         let token = engine.processes.token(next.process);
         let sent = engine.network.now();
         let scheduled = matches!(next.what, OperationOrigin::Scheduled(_));
@@ -473,7 +474,7 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
         let mut operation = DueOperation::new(now, self.engine.processes.get(next.process).number, request, node);
         // A balancer has counted it already.
         operation.is_required = self.engine.balancer.is_some()
-            || self.generator.as_ref().is_some_and(|it| it.listens() || index < it.preload());
+            || self.generator.as_ref().is_some_and(|it| !it.can_skip() || index < it.preload());
         if self.filter.as_ref().is_none_or(|filter| filter.admits(&operation)) || operation.is_required {
             return false;
         }

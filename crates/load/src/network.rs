@@ -160,6 +160,11 @@ impl<W: Transport> Network<W> {
         })
     }
 
+    /// Tells a group's client which process sends its next operation.
+    pub(crate) fn set_process(&mut self, group: u32, process: u32) {
+        self.clients[group as usize].set_process(process);
+    }
+
     /// Gives an admin operation to a group's client.
     pub(crate) fn administer(
         &mut self,

@@ -7,6 +7,7 @@
 //! - [`hlog()`]: latencies as an interval log for HdrHistogram's tools.
 //! - [`steps()`]: the same for each step of scenarios; [`servers()`]: for each server.
 //! - [`Series`]: the same over time, window by window.
+//! - [`logs`]: the records that went through logs, and the lag of their consumers.
 //! - [`recovery`]: the recovery time after a fault, and the longest gap without an `ok`.
 //! - [`growth`]: trends over a long run: memory, open files and disk of each node, and latency.
 //!   [`Trend`] tells it from noise.
@@ -32,6 +33,7 @@ mod histogram;
 mod hlog;
 pub mod lateness;
 mod limits;
+pub mod logs;
 mod measurement;
 mod objective;
 pub mod overload;

@@ -111,6 +111,12 @@ impl<'d> Table<'d> {
         Some(content.as_deref().map_err(String::as_str))
     }
 
+    /// Like [`attached`](Table::attached), for one of a list of files.
+    pub fn attached_element(&self, key: &str, index: usize) -> Option<Result<&'d str, &'d str>> {
+        let content = self.document.attached.get(&format!("{}[{index}]", join(&self.path, key)))?;
+        Some(content.as_deref().map_err(String::as_str))
+    }
+
     /// The value, or the default, which then becomes part of the effective plan.
     pub fn or<T: FromValue>(&self, key: &str, default: T) -> T {
         self.document.declare(&self.path, key, KeyRole::Value, Some(default.literal()));

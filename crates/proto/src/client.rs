@@ -44,6 +44,10 @@ pub trait Client: Send {
         }
     }
 
+    /// Says which process sends the next operation. Only a client with a [`concurrency`](Client::concurrency)
+    /// above 1 serves several.
+    fn set_process(&mut self, _process: u32) {}
+
     /// Starts an admin operation. A client that does not support them fails it.
     fn administer(&mut self, _now: Time, token: Token, _action: AdminAction, _target: Target, effects: &mut Effects) {
         effects.complete(token, Completion::fail(ErrorKind::Other));

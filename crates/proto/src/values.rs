@@ -17,6 +17,7 @@
 use history::{Datum, Function, Invocation};
 
 mod fields;
+mod log_steps;
 
 pub use fields::OperationFields;
 
@@ -54,6 +55,7 @@ pub fn history_value(invocation: &Invocation, found: &Datum) -> Result<Datum, St
     };
     let is_write = |step: &Datum| step.items().first().and_then(Datum::text) != Some("r");
     match (invocation.object, invocation.request.function) {
+        ("log", _) if log_steps::has_own_form(invocation) => log_steps::completed(invocation, found),
         // A transaction without reads needs no result.
         (_, Function::Txn) if found.is_nil() && invocation.body.items().iter().all(is_write) => Ok(Datum::Nil),
         (_, Function::Poll) if found.is_nil() => answer(&fields, false, found),

@@ -124,6 +124,20 @@ const METRICS: &[MetricSpec] = &[
         value: |results| results.latency_us.p99.map(Micros::or_infinity),
     },
     MetricSpec {
+        key: "records",
+        name: "records",
+        unit: "/s",
+        more_is_better: true,
+        value: |results| Some(results.log_traffic.as_ref()?.records_per_s),
+    },
+    MetricSpec {
+        key: "delivery",
+        name: "send to poll p99",
+        unit: "us",
+        more_is_better: false,
+        value: |results| results.log_traffic.as_ref()?.send_to_poll_us_p99,
+    },
+    MetricSpec {
         key: "cpu",
         name: "CPU per ok",
         unit: "us",
@@ -163,6 +177,7 @@ impl MetricSpec {
             let (best, value) = (run.best_case.as_ref()?, (self.value)(run)?);
             Some(match self.key {
                 "rate" => best.rate? / value,
+                "records" => best.rate? / run.rate.achieved,
                 "p50" => value / best.latency_us.p50?.or_infinity(),
                 "p99" => value / best.latency_us.p99?.or_infinity(),
                 _ => value / (value - best.delay_us?).max(0.0),

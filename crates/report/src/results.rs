@@ -138,6 +138,9 @@ pub struct RunResults {
     /// Its users, steps and objectives over time; absent in virtual time.
     #[serde(skip_serializing_if = "crate::LoadOverTime::is_empty")]
     pub over_time: crate::LoadOverTime,
+    /// The records of a workload on logs; absent for other workloads.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log_traffic: Option<crate::LogTraffic>,
     /// The resource usage of the load phase; `null` when that was not measured.
     pub resources: Option<Resources>,
     /// The bottleneck, and where the time goes.
@@ -281,6 +284,7 @@ impl Default for RunResults {
             leaders: Vec::new(),
             series: Series::default(),
             over_time: crate::LoadOverTime::default(),
+            log_traffic: None,
             resources: None,
             diagnosis: crate::Diagnosis::default(),
             fault_phases: Vec::new(),

@@ -193,6 +193,32 @@ pub fn log(history: &Objects) -> bool {
         && polls.iter().enumerate().all(poll_is_contiguous)
 }
 
+/// The acknowledged records that nobody has polled, and the operations that reach themselves by "has sent a
+/// record before one of". The history must be a valid one of [`log`].
+pub fn log_remarks(history: &Objects) -> (usize, usize) {
+    let (calls, sends, polls) = (&history.calls, records(history, SEND), records(history, POLL));
+    let polls_of =
+        |send: &Record| Vec::from_iter(polls.iter().filter(|it| (it.log, it.value) == (send.log, send.value)));
+    let unseen = sends.iter().filter(|send| calls[send.op].is_ok() && polls_of(send).is_empty()).count();
+    let is_polled = |send: &Record| polls_of(send).iter().any(|poll| calls[poll.op].is_ok());
+    let committed = |op: usize| calls[op].is_ok() || sends.iter().any(|send| send.op == op && is_polled(send));
+    let offset = |send: &Record| {
+        let polled = polls_of(send).first().map(|poll| poll.offset);
+        if send.offset == NOTHING { polled } else { Some(send.offset) }.filter(|_| committed(send.op))
+    };
+    let mut reaches = vec![vec![false; calls.len()]; calls.len()];
+    for (a, b) in sends.iter().flat_map(|a| sends.iter().map(move |b| (a, b))) {
+        reaches[a.op][b.op] |= a.op != b.op && a.log == b.log && offset(a).is_some() && offset(a) < offset(b);
+    }
+    let ops = || 0..calls.len();
+    for via in ops() {
+        for (from, to) in ops().flat_map(|from| ops().map(move |to| (from, to))) {
+            reaches[from][to] |= reaches[from][via] && reaches[via][to];
+        }
+    }
+    (unseen, ops().filter(|op| reaches[*op][*op]).count())
+}
+
 /// The offset of the consumer's previous record in the same log, which `poll` must follow. `None`
 /// if there is none, or if an assignment or a rebalance may have moved the consumer since.
 fn previous_offset(history: &Objects, earlier: &[Record], poll: &Record) -> Option<i64> {

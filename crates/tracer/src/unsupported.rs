@@ -60,6 +60,7 @@ methods! {
     record_host_files(&mut Self);
     host_files(&Self) -> &std::collections::BTreeMap<std::path::PathBuf, crate::HostFileUse>;
     limit_polling(&mut Self, ProgramId);
+    limit_local_loops(&mut Self);
     set_networks(&mut Self, usize, crate::NodeNetworks) -> io::Result<()>;
     publish_addresses(&mut Self, usize);
     alias_port(&mut Self, usize, u16, u16);

@@ -43,6 +43,15 @@ impl<const N: usize> Choice<N> {
         chosen.or_else(|| self.shares.iter().rposition(|share| *share > 0.0)).unwrap_or(0)
     }
 
+    pub(crate) fn has_share(&self, function: usize) -> bool {
+        self.shares[function] > 0.0
+    }
+
+    /// A further random word of an operation.
+    pub(crate) fn word(&self, index: u64, nth: u64) -> u64 {
+        mix(mix(self.seed ^ 2, index), nth)
+    }
+
     pub(crate) fn key(&self, index: u64) -> u32 {
         (mix(self.seed ^ 1, index) % u64::from(self.keys)) as u32
     }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use base::Time;
-use history::{Answer, Function, Invocation, Request};
+use history::{Answer, Datum, Function, Invocation, Request};
 
 use crate::Arrivals;
 use crate::probe::{Access, PROBE_SPACING};
@@ -116,6 +116,21 @@ pub trait Generator: Send {
     /// Whether the generator needs completions, through [`heard`](Generator::heard).
     fn listens(&self) -> bool {
         false
+    }
+
+    /// Whether an operation that was drawn may be left out, so that it never completes.
+    fn can_skip(&self) -> bool {
+        !self.listens()
+    }
+
+    /// The setting because of which only a client program can send its operations, if there is one.
+    fn needs_client_program(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// What a client must create before the load, as the value of its setup.
+    fn setup_value(&self) -> Datum {
+        Datum::Nil
     }
 
     /// Completion callback: called with the result of an operation before its process invokes the
@@ -236,6 +251,18 @@ impl<G: Generator + ?Sized> Generator for Box<G> {
 
     fn listens(&self) -> bool {
         (**self).listens()
+    }
+
+    fn can_skip(&self) -> bool {
+        (**self).can_skip()
+    }
+
+    fn needs_client_program(&self) -> Option<&'static str> {
+        (**self).needs_client_program()
+    }
+
+    fn setup_value(&self) -> Datum {
+        (**self).setup_value()
     }
 
     fn heard(&mut self, process: u32, invoked: &Invocation, answer: &Answer) {

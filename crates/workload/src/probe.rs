@@ -21,10 +21,11 @@ impl Access {
     /// What an operation would test. `None` if it is no use as a probe, because a healthy system
     /// may refuse it or it touches no data.
     pub fn of(invocation: &Invocation) -> Option<Access> {
-        use Function::{Assign, Cas, Commit, Dequeue, Drain, Pop, Release, Submit, Txn, Visit};
+        use Function::{Assign, Cas, Commit, Crash, Dequeue, Drain, Pop, Release, Submit, Subscribe, Txn, Visit};
         let is_read = |step: &Datum| step.items().first().and_then(Datum::text) == Some("r");
         match invocation.request.function {
-            Cas | Commit | Assign | Release | Visit | Submit => None,
+            Cas | Commit | Assign | Subscribe | Crash | Release | Visit | Submit => None,
+            Txn if crate::kafka::is_aborted(invocation) => None,
             // A store that can no longer write may still delete a key that it lacks.
             Function::Write if invocation.body.is_nil() && invocation.request.argument == NIL => None,
             Dequeue | Drain | Pop => Some(Access::Read),

@@ -85,6 +85,18 @@ impl Generator for Shards {
         self.all[0].listens()
     }
 
+    fn can_skip(&self) -> bool {
+        self.all[0].can_skip()
+    }
+
+    fn needs_client_program(&self) -> Option<&'static str> {
+        self.all[0].needs_client_program()
+    }
+
+    fn setup_value(&self) -> history::Datum {
+        self.all[0].setup_value()
+    }
+
     fn heard(&mut self, process: u32, invoked: &Invocation, answer: &Answer) {
         self.all[0].heard(process, invoked, answer);
     }

@@ -9,10 +9,12 @@
 //! The fields are those of a history in JSON Lines. Each process has its own program, which
 //! therefore has one operation at a time and can keep a connection or session as real clients do.
 //! If it exits or times out, the outcome is unknown and it is restarted.
+//!
+//! A shared program serves all processes instead. Each line then has an `id`, which its answer repeats.
 
 use base::{NodeId, Time};
 use history::{Answer, Completion, Datum, ErrorKind, Function, Invocation, Request};
-use proto::client::{Client, Effect, Effects, fail_or_info};
+use proto::client::{Client, Effect, Effects, SETUP, fail_or_info};
 use proto::padding::{self, BadValue, Padding};
 use proto::values::history_value;
 use proto::{Target, Token};
@@ -23,7 +25,8 @@ use crate::custom;
 pub struct StdioClient {
     process: u32,
     nodes: usize,
-    open: Option<PendingOperation>,
+    is_shared: bool,
+    open: Vec<PendingOperation>,
     /// Set if the program takes padded values.
     padding: Option<Padding>,
 }
@@ -37,7 +40,12 @@ struct PendingOperation {
 impl StdioClient {
     /// The client of this process.
     pub fn new(process: u32, nodes: usize) -> StdioClient {
-        StdioClient { process, nodes, open: None, padding: None }
+        StdioClient { process, nodes, is_shared: false, open: Vec::new(), padding: None }
+    }
+
+    /// Makes it send the operations of all processes to one program.
+    pub(crate) fn shared(self) -> StdioClient {
+        StdioClient { is_shared: true, ..self }
     }
 
     /// Makes it send the values of registers with their padding, and verify those that are read.
@@ -45,20 +53,28 @@ impl StdioClient {
         StdioClient { padding: Some(padding), ..self }
     }
 
-    fn end(&mut self, answer: Answer, effects: &mut Effects) {
-        if let Some(open) = self.open.take() {
-            effects.answer(open.token, answer);
-        }
+    /// The operation that a reply ends. One without an `id` cannot be understood, and ends the oldest.
+    fn take_answered(&mut self, node: NodeId, reply: &Datum) -> Option<PendingOperation> {
+        let id = reply.get("id").and_then(Datum::integer).filter(|_| self.is_shared);
+        let is_answered =
+            |open: &PendingOperation| open.node == node && id.is_none_or(|id| id == i64::from(open.token.0));
+        let index = self.open.iter().position(is_answered)?;
+        Some(self.open.remove(index))
     }
 
-    fn line(&self, invocation: &Invocation) -> String {
+    fn line(&self, token: Token, invocation: &Invocation) -> String {
         if invocation.object == custom::NAME {
             return custom::request_line(self.process, invocation);
         }
         let Request { function, key, expected, size, .. } = invocation.request;
-        let mut fields = vec![("process", self.process.into()), ("f", function.name().into())];
+        let name = if invocation.object == SETUP { SETUP } else { function.name() };
+        let mut fields = Vec::from_iter(self.is_shared.then(|| ("id", token.0.into())));
+        fields.extend([("process", self.process.into()), ("f", name.into())]);
+        if invocation.object == "log" && size > 0 {
+            fields.push(("size", size.into()));
+        }
         // Transactions, transfers and logs name their keys in the value, and ids have none.
-        if !matches!(invocation.object, "txn" | "bank" | "log" | "ids") || key > 0 {
+        if !matches!(invocation.object, "txn" | "bank" | "log" | "ids" | SETUP) || key > 0 {
             fields.push(("key", key.into()));
         }
         match (function, invocation.value()) {
@@ -126,7 +142,7 @@ impl StdioClient {
         };
         match reply.get("outcome").and_then(Datum::text) {
             // Our own client programs serve these objects.
-            Some("ok") if matches!(invocation.object, "files" | "job") => {
+            Some("ok") if matches!(invocation.object, "files" | "job" | SETUP) => {
                 Answer::ok(reply.get("value").cloned().unwrap_or_default())
             }
             Some("ok") => self.read_value(invocation, reply.get("value").unwrap_or(&Datum::Nil)),
@@ -138,13 +154,15 @@ impl StdioClient {
             }
             Some("fail") => with_reason(Completion::fail(error.unwrap_or(ErrorKind::Other))),
             Some("info") => with_reason(Completion::info(error.unwrap_or(ErrorKind::Other))),
-            _ => {
-                let shown: String = plan::secret::redact(line.trim()).chars().take(80).collect();
-                let reason = format!("the client program printed `{shown}`, which says no `outcome`");
-                Answer { completion: Completion::info(ErrorKind::Malformed), body: Datum::from(&*reason) }
-            }
+            _ => malformed(line, "says no `outcome`"),
         }
     }
+}
+
+fn malformed(line: &str, problem: &str) -> Answer {
+    let shown: String = plan::secret::redact(line.trim()).chars().take(80).collect();
+    let reason = format!("the client program printed `{shown}`, which {problem}");
+    Answer { completion: Completion::info(ErrorKind::Malformed), body: Datum::from(&*reason) }
 }
 
 /// JSON has no bytes, so programs pass each as the character of the same number (Latin-1).
@@ -165,18 +183,27 @@ impl Client for StdioClient {
     fn ask(&mut self, _: Time, token: Token, invocation: &Invocation, target: Target, effects: &mut Effects) {
         // The program finds the leader itself, starting from this node.
         let node = target.node_or(NodeId((self.process as usize % self.nodes) as u16));
-        let line = self.line(invocation);
-        self.open = Some(PendingOperation { token, node, invocation: invocation.clone() });
+        let node = if self.is_shared { NodeId(0) } else { node };
+        let line = self.line(token, invocation);
+        self.open.push(PendingOperation { token, node, invocation: invocation.clone() });
         effects.write(node, |buffer| {
             buffer.extend_from_slice(line.as_bytes());
             buffer.push(b'\n');
         });
     }
 
+    fn set_process(&mut self, process: u32) {
+        if self.is_shared {
+            self.process = process;
+        }
+    }
+
     fn abandon(&mut self, token: Token, effects: &mut Effects) {
-        if let Some(open) = self.open.take_if(|open| open.token == token) {
-            // Its answer may still come, and would be taken for that of the next operation.
-            effects.close(open.node);
+        for open in self.open.extract_if(.., |open| open.token == token) {
+            // Its answer may still come, and without an id would be taken for that of the next operation.
+            if !self.is_shared {
+                effects.close(open.node);
+            }
         }
     }
 
@@ -185,25 +212,34 @@ impl Client for StdioClient {
         while let Some(length) = bytes[consumed..].iter().position(|byte| *byte == b'\n') {
             let line = String::from_utf8_lossy(&bytes[consumed..consumed + length]);
             consumed += length + 1;
-            if let Some(open) = self.open.as_ref().filter(|open| open.node == node && !line.trim().is_empty()) {
-                let reply = Datum::parse(&line).unwrap_or_default();
-                let answer = self.read(&open.invocation, &reply, &line);
-                self.end(answer, effects);
-                let peer = reply.get("peer").and_then(Datum::integer).and_then(|index| u16::try_from(index).ok());
-                effects.effects.extend(peer.map(|index| Effect::AnsweredBy(NodeId(index))));
+            if line.trim().is_empty() {
+                continue;
             }
+            let reply = Datum::parse(&line).unwrap_or_default();
+            let Some(open) = self.take_answered(node, &reply) else { continue };
+            let lacks_id = self.is_shared && reply.get("id").and_then(Datum::integer).is_none();
+            let answer =
+                if lacks_id { malformed(&line, "has no `id`") } else { self.read(&open.invocation, &reply, &line) };
+            effects.answer(open.token, answer);
+            let peer = reply.get("peer").and_then(Datum::integer).and_then(|index| u16::try_from(index).ok());
+            effects.effects.extend(peer.map(|index| Effect::AnsweredBy(NodeId(index))));
         }
         consumed
     }
 
     fn lost(&mut self, _: Time, node: NodeId, unsent: bool, effects: &mut Effects) {
-        let Some(open) = self.open.as_ref().filter(|open| open.node == node) else { return };
-        let completion = match (unsent, open.invocation.request.function.is_mutation()) {
-            (true, _) => Completion::fail(ErrorKind::Unreachable),
-            (false, true) => Completion::info(ErrorKind::Disconnected),
-            (false, false) => Completion::fail(ErrorKind::Disconnected),
-        };
-        self.end(completion.into(), effects);
+        for open in self.open.extract_if(.., |open| open.node == node) {
+            let completion = match (unsent, open.invocation.request.function.is_mutation()) {
+                (true, _) => Completion::fail(ErrorKind::Unreachable),
+                (false, true) => Completion::info(ErrorKind::Disconnected),
+                (false, false) => Completion::fail(ErrorKind::Disconnected),
+            };
+            effects.complete(open.token, completion);
+        }
+    }
+
+    fn concurrency(&self) -> usize {
+        if self.is_shared { usize::MAX } else { 1 }
     }
 }
 
@@ -252,6 +288,25 @@ mod tests {
         assert!(traceback.starts_with("info ") && traceback.contains("Traceback"), "{traceback}");
         let locked = round_trip(Request::write(0, 5).into(), r#"{"outcome":"fail","error":"database is locked"}"#).1;
         assert_eq!(locked, r#"fail "database is locked" other"#);
+    }
+
+    #[test]
+    fn a_shared_program_answers_in_any_order_and_outlives_a_timeout() {
+        let (mut client, mut effects) = (StdioClient::new(0, 3).shared(), Effects::default());
+        for process in 0..3 {
+            client.set_process(process);
+            client.ask(Time::ZERO, Token(10 + process), &Request::read(0).into(), Target::Leader, &mut effects);
+        }
+        let lines = String::from_utf8(effects.bytes.clone()).expect("text");
+        assert_eq!(lines.lines().nth(2), Some(r#"{"id":12,"process":2,"f":"read","key":0,"value":null}"#));
+        effects.clear();
+        client.abandon(Token(11), &mut effects);
+        let replies = "{\"id\":11,\"outcome\":\"ok\",\"value\":1}\n{\"id\":12,\"outcome\":\"ok\",\"value\":2}\n";
+        client.receive(Time::ZERO, NodeId(0), replies.as_bytes(), &mut effects);
+        assert_eq!(effects.effects, [Effect::Complete(Token(12), Completion::ok(2))]);
+        effects.clear();
+        client.receive(Time::ZERO, NodeId(0), b"{\"outcome\":\"ok\",\"value\":3}\n", &mut effects);
+        assert!(matches!(&effects.effects[..], [Effect::Answer(Token(10), answer)] if !answer.is_ok()));
     }
 
     #[test]

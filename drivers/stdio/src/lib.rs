@@ -10,17 +10,20 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use base::NodeId;
-use history::Function;
+use history::{Function, Invocation};
 use plan::Table;
 use plan::reference::{Field, Section, field};
+use proto::Target;
 use proto::client::Client;
 use sut::{
-    ClientPrograms, Driver, DriverKind, DriverProperties, MissingDependency, ModelCommand, NodeTemplates, Servers,
-    WorkloadNeeds, shell,
+    ClientPrograms, Driver, DriverKind, DriverProperties, Launch, MissingDependency, ModelCommand, NodeTemplates,
+    Servers, WorkloadNeeds, shell,
 };
 
+use self::arguments::ClientArguments;
 use self::python::PythonClient;
 
+mod arguments;
 pub mod built_in;
 mod client;
 mod custom;
@@ -40,6 +43,13 @@ pub const DRIVER: DriverKind = DriverKind::new(
     |client, _| {
         let command = client.unexpanded().need("command");
         let model = client.get("model");
+        if client.get_or_declared(STDIO.fields, "shared") {
+            let arguments = ClientArguments::from_plan(client);
+            return StdioDriver::from_plan(client, command.map(|command| StdioProgram::Shared { command, arguments }));
+        }
+        if client.keys().contains(&"options") {
+            client.error("options", "only a shared program gets options", "write them into `client.command`");
+        }
         StdioDriver::from_plan(client, command.map(|command| StdioProgram::Command { command, model }))
     },
 );
@@ -59,6 +69,7 @@ struct StdioDriver {
 
 enum StdioProgram {
     Command { command: String, model: Option<String> },
+    Shared { command: String, arguments: ClientArguments },
     Python(PythonClient),
 }
 
@@ -69,6 +80,10 @@ impl StdioDriver {
         Some(Arc::new(StdioDriver { program: program?, takes_padding, can_delete }))
     }
 
+    fn is_shared(&self) -> bool {
+        matches!(self.program, StdioProgram::Shared { .. })
+    }
+
     fn python(&self) -> Option<&PythonClient> {
         if let StdioProgram::Python(client) = &self.program { Some(client) } else { None }
     }
@@ -77,6 +92,7 @@ impl StdioDriver {
 impl Driver for StdioDriver {
     fn client(&self, group: u32, servers: &Servers<'_>) -> Box<dyn Client> {
         let client = StdioClient::new(group, servers.endpoints.len());
+        let client = if self.is_shared() { client.shared() } else { client };
         Box::new(if self.takes_padding { client.with_padding(servers.padding.clone()) } else { client })
     }
 
@@ -90,8 +106,9 @@ impl Driver for StdioDriver {
         properties.is_user_defined = true;
         properties.can_delete = self.can_delete;
         properties.can_watch = true;
+        properties.needs_setup = self.is_shared();
         // Each further node would cost each process another program.
-        properties.default_target = Some("fixed");
+        properties.default_target = (!self.is_shared()).then_some("fixed");
         if !self.takes_padding {
             properties.bare_values_hint = Some("set `client.padded = true` if the program can store values as text");
         }
@@ -99,7 +116,10 @@ impl Driver for StdioDriver {
     }
 
     /// A script with the workload `custom` does not get here.
-    fn check_client(&self, client: &Table<'_>, _needs: &WorkloadNeeds<'_>) {
+    fn check_client(&self, client: &Table<'_>, needs: &WorkloadNeeds<'_>) {
+        if self.is_shared() && needs.workload == custom::NAME {
+            client.error("shared", "your own operations need a program for each process", "take it out");
+        }
         if client.attached("script").is_some_and(|text| text.is_ok_and(|text| text.contains(custom::PACKAGE))) {
             client.error("script", "this script has operations of its own", "add `workload.kind = \"custom\"`");
         }
@@ -114,6 +134,14 @@ impl Driver for StdioDriver {
         Some(Arc::new(StdioDriver { program: StdioProgram::Python(client), ..*self }))
     }
 
+    /// A shared program chooses the nodes itself.
+    fn final_targets(&self, invocation: &Invocation, nodes: usize) -> Vec<Target> {
+        if self.is_shared() || invocation.request.function.is_mutation() {
+            return vec![Target::Leader];
+        }
+        NodeId::all(nodes).map(Target::Only).collect()
+    }
+
     fn as_programs(&self) -> Option<&dyn ClientPrograms> {
         Some(self)
     }
@@ -124,6 +152,12 @@ impl ClientPrograms for StdioDriver {
         let templates = NodeTemplates::new(servers, node).with("{process}", process.to_string());
         Some(shell::with_exec(&match &self.program {
             StdioProgram::Command { command, .. } => templates.command(command),
+            StdioProgram::Shared { command, arguments } => {
+                let prefix = if is_attached(servers) { servers.site.prefix.clone() } else { String::new() };
+                let command =
+                    format!("{} --peers={{peers}} --prefix={{prefix}} {}", command.trim(), arguments.template());
+                templates.with("{prefix}", prefix).command(&command)
+            }
             StdioProgram::Python(client) => client.command(templates, servers),
         }))
     }
@@ -137,6 +171,11 @@ impl ClientPrograms for StdioDriver {
         Some(self.command(0, NodeId(0), servers)? + " --setup")
     }
 
+    fn teardown_command(&self, servers: &Servers<'_>) -> Option<String> {
+        let command = self.command(0, NodeId(0), servers).filter(|_| self.is_shared() && is_attached(servers))?;
+        Some(command + " --teardown")
+    }
+
     fn missing_dependencies(&self) -> Vec<MissingDependency> {
         self.python().map(PythonClient::missing).unwrap_or_default()
     }
@@ -144,9 +183,14 @@ impl ClientPrograms for StdioDriver {
     fn model(&self) -> Option<ModelCommand> {
         match &self.program {
             StdioProgram::Command { model, .. } => model.as_deref().map(shell::with_exec).map(ModelCommand::new),
+            StdioProgram::Shared { .. } => None,
             StdioProgram::Python(client) => Some(client.model()),
         }
     }
+}
+
+fn is_attached(servers: &Servers<'_>) -> bool {
+    matches!(servers.info.launch, Launch::Attached(_))
 }
 
 const PADDED: Field = field(
@@ -183,6 +227,13 @@ const STDIO: Section = Section {
             "none",
             "for the workload `custom`: starts the program with [your model and rules](own-models.md#any-language)",
         ),
+        field(
+            "shared",
+            "`true` or `false`",
+            "false",
+            "whether [one program serves all processes](stdio.md#one-program-for-all-processes)",
+        ),
+        field("options", "a table of values", "none", "the arguments of a shared program; texts are templates"),
         PADDED,
         DELETES,
     ],

@@ -1,14 +1,13 @@
 //! Runs a client script that uses the library `assize_client`: provides its files, and builds its
 //! command line.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
+use plan::Table;
 use plan::reference::{Field, Section, field};
-use plan::{Scalar, Table};
 use sut::{MissingDependency, ModelCommand, NodeTemplates, REQUIREMENT_FIELDS, Requirement, Servers, shell};
 
+use crate::arguments::ClientArguments;
 use crate::custom;
 use crate::interpreter::PythonLookup;
 
@@ -23,8 +22,7 @@ pub(crate) struct PythonClient {
     /// The source of a built-in product's script, which has no file on this machine.
     built_in: Option<String>,
     python: PythonLookup,
-    options: BTreeMap<String, Scalar>,
-    timeout: Duration,
+    arguments: ClientArguments,
     /// Whether the script is written for `assize_model`, which then runs it.
     pub has_own_operations: bool,
 }
@@ -37,8 +35,7 @@ impl PythonClient {
             .and_then(|text| text.map_err(|reason| client.error("script", reason, "name a file beside the plan")).ok());
         Some(PythonClient {
             python: PythonLookup::new(client.get("python"), Requirement::from_plan(client, &["module"])),
-            options: client.unexpanded().get("options").unwrap_or_default(),
-            timeout: client.or_declared(&[proto::client::TIMEOUT_FIELD], "timeout"),
+            arguments: ClientArguments::from_plan(client),
             built_in: text.filter(|_| script.as_ref().is_some_and(|it| !Path::new(it).is_absolute())).map(String::from),
             script: script?,
             has_own_operations: false,
@@ -62,13 +59,8 @@ impl PythonClient {
         let [folder, python, script, prefix] =
             [&*folder.to_string_lossy(), python, &script.to_string_lossy(), &servers.site.prefix]
                 .map(|word| shell::quote_after("", word));
-        let mut arguments = format!(
-            "--address={{addr}} --peers={{peers}} --process={{process}} --timeout={}",
-            self.timeout.as_secs_f64()
-        );
-        for (name, Scalar(value)) in &self.options {
-            arguments += &format!(" --option='{}'", shell::quote_after("'", &format!("{name}={value}")));
-        }
+        let arguments =
+            format!("--address={{addr}} --peers={{peers}} --process={{process}} {}", self.arguments.template());
         let module_folders = self.python.module_folders().iter();
         let more: String = module_folders.map(|it| format!(":{}", shell::quote_after("", it))).collect();
         let path = format!("PYTHONPATH={folder}{more}");

@@ -177,7 +177,7 @@ impl Deployment for CommandSystem {
 
     fn versions(&self) -> Vec<(String, String)> {
         self.software
-            .version(self.bin.as_deref())
+            .version(self.bin.as_deref(), &self.info)
             .map(|version| (self.info.name.clone(), version))
             .into_iter()
             .collect()

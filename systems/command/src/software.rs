@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use plan::Table;
-use sut::{MissingDependency, Requirement, find_program, shell};
+use sut::{DeploymentInfo, MissingDependency, Requirement, find_program, shell};
 
 /// The settings `path`, `requires` and `version`.
 pub(crate) struct Software {
@@ -57,9 +57,10 @@ impl Software {
         }
     }
 
-    pub fn version(&self, bin: Option<&str>) -> Option<String> {
-        let bin: Vec<_> = bin.map(|bin| ("{bin}", bin.to_string())).into_iter().collect();
-        let command = self.export_path() + &shell::fill(self.version.as_ref()?, &bin);
+    pub fn version(&self, bin: Option<&str>, info: &DeploymentInfo) -> Option<String> {
+        let bin = bin.map(|bin| ("{bin}", bin.to_string()));
+        let values = Vec::from_iter(bin.into_iter().chain(info.build_placeholder()));
+        let command = self.export_path() + &shell::fill(self.version.as_ref()?, &values);
         Some(shell::printed_version(&command))
     }
 

@@ -162,6 +162,9 @@ fn sorted_names(folder: &Path) -> Result<Vec<String>, String> {
 
 /// Runs a case, and returns its row.
 fn run_case(case: &Case, acceptance: &mut Acceptance) -> Result<String, String> {
+    if case.product == "kafka" {
+        crate::kafka::install()?;
+    }
     let runs = acceptance.folder(&format!("{}{}", case.plan, case.set.first().map_or("", String::as_str)))?;
     let set: Vec<&str> = case.set.iter().map(String::as_str).collect();
     let mut first_row = None;

@@ -30,12 +30,28 @@ pub(super) fn check_polls(logs: &Logs<'_>, findings: &mut Findings) {
                 _ => continue,
             };
             if reported.insert((log, value)) {
-                let because = format!("{value} was polled from log {log}, but {why}");
+                let mut because = format!("{value} was polled from log {log}, but {why}");
+                if kind == AnomalyType::AbortedRead {
+                    because += &describe_tear(logs, send).unwrap_or_default();
+                }
                 logs.report(findings, kind, log, because, &[send, call]);
             }
         }
     }
     check_flow(logs, &readers, findings);
+}
+
+/// Names a send of a failed transaction that nobody has polled, although its log was polled after the transaction.
+fn describe_tear(logs: &Logs<'_>, transaction: usize) -> Option<String> {
+    let calls = &logs.history.calls;
+    let is_read_past = |log: i64| {
+        let last = logs.by_offset.range((log, i64::MIN)..=(log, i64::MAX)).next_back();
+        let sent_at = last.and_then(|(_, record)| logs.senders.get(&(log, record.value)));
+        sent_at.is_some_and(|sent| calls[sent.call].invoked > calls[transaction].completed)
+    };
+    let is_missing = |send: &Record| !logs.by_value.contains_key(&(send.log, send.value)) && is_read_past(send.log);
+    let Record { log, value, .. } = records(logs.history, transaction, SEND).find(is_missing)?;
+    Some(format!("; the transaction is torn, since it also sent {value} to log {log}, which nobody polled"))
 }
 
 /// Reports the first cycle, and the first operation that ended before one began whose send it

@@ -10,6 +10,7 @@ pub use self::in_service::{ServiceLauncher, ServiceStep, StepFailure};
 mod in_service;
 
 const PREAMBLE: &str = "set -e; ";
+const CLIENT_TEARDOWN_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Runs a shell command with a timeout. The error describes its failure.
 pub type RunCommand<'a> = &'a mut dyn FnMut(&str, Duration) -> Result<(), String>;
@@ -45,13 +46,19 @@ pub(crate) fn set_up(
     Ok(())
 }
 
-/// Runs every step of `fixture.teardown`, and describes those that failed.
+/// Runs every step of `fixture.teardown` and that of the clients, and describes those that failed.
 pub fn tear_down(system: &System, site: &Site, run: RunCommand<'_>) -> Vec<String> {
     let failure = |(number, step): (usize, &String)| {
         let failure = run(&command(step, system, site), system.fixture.timeout).err()?;
         Some(format!("step {number} of `fixture.teardown` failed: {failure}"))
     };
-    (1..).zip(&system.fixture.teardown).filter_map(failure).collect()
+    let mut failures = Vec::from_iter((1..).zip(&system.fixture.teardown).filter_map(failure));
+    if let Some(line) = system.programs().teardown_command(&system.servers(site))
+        && let Err(failure) = run(&line, CLIENT_TEARDOWN_TIMEOUT)
+    {
+        failures.push(format!("the client could not remove its data, whose names have `{}`: {failure}", site.prefix));
+    }
+    failures
 }
 
 /// Fills in the template of a step.

@@ -92,7 +92,8 @@ impl SnapshotCache {
         let size = disk_usage(made).max(1);
         if size > self.max_bytes {
             snapshot.remove_files()?;
-            let text = format!("the disks after the first start have more than {} GiB", self.max_bytes >> 30);
+            let text =
+                format!("a build, or the disks after a first start, may have at most {} GiB", self.max_bytes >> 30);
             return Err(RunError::Unavailable(text));
         }
         self.shrink_to(self.max_bytes - size)?;

@@ -38,6 +38,7 @@ mod diagram;
 mod early_stop;
 mod fault_phases;
 mod findings;
+mod log_traffic;
 mod lost_writes;
 mod mentions;
 mod node_metrics;
@@ -248,6 +249,7 @@ impl StoredRun {
         results.notes.extend(self.review.notes.iter().cloned().chain(evidence.notes));
         (results.tasks, results.tables) = (self.review.tasks.clone(), self.review.tables.clone());
         results.add_client_stats(&self.clients, &measured);
+        self.add_log_traffic(&mut results);
         if !self.steps.is_empty() {
             results.add_request_times(&self.clients);
         }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use check::workload::RETENTION;
 use check::{AnomalyType, CheckError, CheckRequest, InitialSetting, Loss, Model, Options, Report, Verdict};
 use history::event::{EventKind, Events, Value};
-use history::{Columns, Function, History, NIL, Outcome, Phase};
+use history::{Columns, ErrorKind, Function, History, NIL, Outcome, Phase};
 
 use self::plan_mistakes::PlanRisks;
 use crate::checking::custom_model;
@@ -298,8 +298,12 @@ pub(crate) fn describe_write(write: &history::Operation) -> String {
 /// Names the functions that were invoked and never `ok`, with a reason. The run proves nothing
 /// about them.
 fn never_ok(events: &Events) -> Option<String> {
-    let ok = events.iter().filter(|event| event.kind() == EventKind::Ok).map(|event| event.function());
-    let ok: BTreeSet<&str> = ok.collect();
+    // A group may refuse the offsets of logs that it has just given to another member.
+    let is_refused_commit = |function: &str, error: Value<'_>| {
+        function == Function::Commit.name() && answers::error_text(error, ErrorKind::Precondition).is_some()
+    };
+    let ok = events.iter().filter(|it| it.kind() == EventKind::Ok || is_refused_commit(it.function(), it.error()));
+    let ok: BTreeSet<&str> = ok.map(|event| event.function()).collect();
     let never_succeeded: Vec<&str> = events.functions().filter(|function| !ok.contains(function)).collect();
     let explained = reasons(events).find(|(function, _, _)| never_succeeded.contains(function));
     let because = explained.map(|(_, _, reason)| format!(": {reason}")).unwrap_or_default();
@@ -351,7 +355,7 @@ fn unobserved_writes(columns: &Columns, only_reads: bool) -> Option<usize> {
 mod tests {
     use base::{NodeId, ProcessId, Time};
     use history::import::{self, Format};
-    use history::{Completion, ErrorKind, Operation, Request};
+    use history::{Completion, Operation, Request};
 
     use super::*;
 

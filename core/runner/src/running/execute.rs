@@ -109,6 +109,10 @@ pub(crate) fn run_backend<'a>(
         return Err(RunError::Unavailable(format!("the program `{bin}` of the upgrade is missing; build it first")));
     }
     plan.settings = plan.edited_settings()?;
+    let build = plan.fixture.build.as_ref().map(|build| build.find_or_make(stop, emit)).transpose()?;
+    if let Some(build) = &build {
+        plan.system.info().build_folder.get_or_init(|| build.path().into());
+    }
     let custom_model = CustomModel::from_plan(&plan, stop);
     if let Some(model) = &custom_model {
         model.declare_operations(&mut plan).map_err(Redact::redacted)?;

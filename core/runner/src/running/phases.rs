@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use base::{NodeId, Seed, Time};
-use history::{Answer, Datum, ErrorKind, Function, Invocation, Phase, Request};
+use history::{Answer, ErrorKind, Function, Invocation, Phase, Request};
 use load::{Limit, Stage, TargetPolicy, Work};
 use proto::Target;
 use proto::client::SETUP;
@@ -211,7 +211,7 @@ impl<'a> PhaseRunner<'a> {
 
     /// Lets a client log in and create what the workload needs.
     fn set_up(&mut self, stages: &mut dyn Stages) -> Result<(), RunError> {
-        let batch = [(Invocation::new(SETUP, Function::Write, 0, Datum::Nil), Target::Leader)];
+        let batch = [(Invocation::new(SETUP, Function::Write, 0, self.generator.setup_value()), Target::Leader)];
         let deadline = stages.now() + self.system.info().start_timeout;
         while let Some(answer) = self.send(&batch, Phase::Warmup, stages)?.pop().flatten() {
             if answer.is_ok() || stages.is_stopped() {

@@ -54,7 +54,8 @@ fn fingerprint(plan: &RunPlan) -> u64 {
 
 /// The settings and versions on which a snapshot depends, as text.
 pub fn inputs(plan: &RunPlan) -> String {
-    format!("{}{:?}", plan.settings.only(&INPUTS).effective(), plan.system.deployment.versions())
+    let build = plan.system.info().build_placeholder().map(|(_, folder)| folder).unwrap_or_default();
+    format!("{}{:?}{build}", plan.settings.only(&INPUTS).effective(), plan.system.deployment.versions())
 }
 
 /// Whether a snapshot depends on the setting with this path.

@@ -1,9 +1,10 @@
 //! Tests the rules of logs and watches on small histories, most with one planted bug.
 
 use check::object::sentence;
-use check::{CheckRequest, Options, Report, Verdict, WORKLOADS, Workload};
+use check::{CheckRequest, LogRemarks, Options, Report, Verdict, WORKLOADS, Workload};
 use expect_test::expect;
 use history::import::{self, Format};
+use testkit::brute_invariants;
 
 use crate::simulated::{self, Simulation};
 
@@ -133,6 +134,43 @@ fn the_sends_of_transactions_may_interleave() {
         "&1 ok txn [[:send x 2] [:send x 4]] -> [[:send x [1 2]] [:send x [3 4]]]",
     ];
     assert_eq!(finding("kafka", &interleaved), "valid");
+}
+
+#[test]
+fn unseen_records_and_write_cycles_are_counted_as_by_brute_force() {
+    let mut rng = base::Seed(1).rng();
+    let mut with_cycles = 0;
+    for _ in 0..20_000 {
+        let history = brute_invariants::random_logs(&mut rng);
+        if brute_invariants::log(&history) {
+            let LogRemarks { unseen, in_write_cycles, .. } = LogRemarks::from_history(&history);
+            assert_eq!((unseen, in_write_cycles), brute_invariants::log_remarks(&history), "{history:?}");
+            with_cycles += usize::from(in_write_cycles > 0);
+        }
+    }
+    assert!(with_cycles > 100, "{with_cycles}");
+}
+
+#[test]
+fn an_aborted_read_of_a_part_of_a_transaction_is_called_torn() {
+    let story = |second_log: &str| {
+        let poll = format!("1 ok poll [[:poll]] -> [[:poll {{x [[0 1]] y {second_log}}}]]");
+        let later = "2 ok send [[:send y 3]] -> [[:send y [1 3]]]";
+        check("kafka", &["0 fail txn [[:send x 1] [:send y 2]]", later, &poll]).anomalies[0].story.join("\n")
+    };
+    assert!(story("[[1 3]]").contains("the transaction is torn, since it also sent 2"), "{}", story("[[1 3]]"));
+    assert!(!story("[[0 2] [1 3]]").contains("torn"));
+}
+
+#[test]
+fn a_transaction_may_commit_the_offsets_that_it_has_polled() {
+    let with = |outcome: &str, offset: u32| {
+        let transaction = format!("1 {outcome} txn [[:poll] [:send y 1]] -> [[:poll {{x [[0 10]]}}] [:send y [0 1]]]");
+        after_sends(&[&transaction, &format!("2 ok assign [x] -> {{x {offset}}}"), SECOND_BY_OTHER, FIRST_BY_THIRD])
+    };
+    const FIRST_BY_THIRD: &str = "3 ok poll [[:poll]] -> [[:poll {x [[0 10]] y [[0 1]]}]]";
+    assert_eq!([with("ok", 1), with("info", 3)], ["valid", "valid"]);
+    assert_eq!(with("ok", 2), "committed offset ahead");
 }
 
 #[test]

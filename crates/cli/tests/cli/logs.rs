@@ -39,7 +39,7 @@ fn a_loss_is_the_headline_with_the_crash_that_has_caused_it() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);
     let output = run(&Bench::new(), "tail", &["phases.load=8s"]).expect(1);
-    output.says(&["acknowledged writes are lost: client 0 polled", "the server was killed"]);
+    output.says(&["acknowledged records are lost: client 0 polled", "the server was killed"]);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 
 mod availability;
 mod load;
+mod log_traffic;
 mod messages;
 mod node_metrics;
 mod nodes;

@@ -6,7 +6,7 @@
 use draw::{Axis, Chart, Markup, html, markup};
 use serde_json::{Value, json};
 
-use super::{capitalize, node_metrics, over_time, timeline};
+use super::{capitalize, log_traffic, node_metrics, over_time, timeline};
 use crate::results::{Fault, Micros, RunResults, Severity, Window};
 use crate::show;
 use crate::stress::Stress;
@@ -19,7 +19,8 @@ pub(super) fn charts(results: &RunResults) -> Markup {
     let overload = (!overload.is_empty()).then(|| markup!("<p>Overload: {}.</p>\n", overload.join(". ")));
     let clock = format!("Seconds on the clock of the run; the load began at {}.", show::instant(first.start));
     let content = markup!("{}{}{}{}", overload, html::paragraph("hint", &clock), throughput(results), latency(results));
-    html::section("time", "Over time", content + over_time::charts(results) + node_metrics::charts(results))
+    let further = log_traffic::charts(results) + over_time::charts(results) + node_metrics::charts(results);
+    html::section("time", "Over time", content + further)
 }
 
 /// The script, with the data for its tooltips: one array for each column, in order of time.

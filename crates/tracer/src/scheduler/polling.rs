@@ -1,5 +1,7 @@
 //! Slows down programs that poll a server without sleeping. Computing takes no virtual time, so they
 //! would send thousands of requests for each second that they wait.
+//!
+//! The same goes for a node that retries a request to itself, since that does not even have a latency.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,6 +15,11 @@ const FREE_REPEATS: i64 = 10;
 const MAX_INTERVAL_NS: i64 = 50 * MILLISECOND;
 /// A loop with more different requests is not recognised.
 const MAX_REQUESTS: usize = 16;
+/// A thread may send so often within its node, each time sooner than `MAX_LOCAL_GAP_NS` after the last.
+const FREE_LOCAL_SENDS: i64 = 3_000;
+const MAX_LOCAL_GAP_NS: i64 = MILLISECOND;
+/// From then on it pauses after each.
+const LOCAL_PAUSE_NS: i64 = 5 * MILLISECOND;
 
 #[derive(Default)]
 pub(crate) struct PollingLimit {
@@ -22,6 +29,8 @@ pub(crate) struct PollingLimit {
     sending: BTreeSet<ThreadId>,
     /// The threads that pause after their current call, and until when.
     pauses: BTreeMap<ThreadId, i64>,
+    /// Each thread's sends in a row within its node; `None` unless those are limited.
+    local_sends: Option<BTreeMap<ThreadId, Repeats>>,
 }
 
 struct Repeats {
@@ -72,8 +81,48 @@ impl PollingLimit {
         }
     }
 
+    pub fn watch_local_sends(&mut self) {
+        self.local_sends.get_or_insert_default();
+    }
+
+    pub fn note_local_send(&mut self, thread: ThreadId, now: i64) {
+        let Some(all) = &mut self.local_sends else { return };
+        let sends = all.entry(thread).or_insert(Repeats { count: 0, last: now });
+        // The answer may be held up by a pause of the server's thread.
+        let longest_gap = MAX_LOCAL_GAP_NS + if sends.count > FREE_LOCAL_SENDS { LOCAL_PAUSE_NS } else { 0 };
+        sends.count = if now - sends.last > longest_gap { 1 } else { sends.count + 1 };
+        sends.last = now;
+        if sends.count > FREE_LOCAL_SENDS {
+            sends.last += LOCAL_PAUSE_NS;
+            self.pauses.insert(thread, sends.last);
+        }
+    }
+
     /// Until when a thread pauses, if it does.
     pub(super) fn take_pause(&mut self, thread: ThreadId) -> Option<i64> {
         self.pauses.remove(&thread)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_loop_within_a_node_is_slowed_down_until_it_rests() {
+        let (mut limit, thread) = (PollingLimit::default(), ThreadId(1));
+        limit.watch_local_sends();
+        let mut now = 0;
+        let mut pauses_in = |sends: usize, gap: i64| {
+            let mut has_paused = |_: &usize| {
+                now += gap;
+                limit.note_local_send(thread, now);
+                limit.take_pause(thread).inspect(|until| now = *until).is_some()
+            };
+            (0..sends).filter(&mut has_paused).count()
+        };
+        assert_eq!(pauses_in(5_000, 2 * MILLISECOND), 0);
+        assert_eq!(pauses_in(3_099, 100_000), 100);
+        assert_eq!(pauses_in(10, 20 * MILLISECOND), 0);
     }
 }

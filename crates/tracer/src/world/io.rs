@@ -238,6 +238,9 @@ impl World {
             return Ok(Outcome::Suspended);
         }
         crate::handlers::sockets::note_request(call, &transfer, &mut self.scheduler.polling, &self.clock);
+        if crate::network::handlers::is_local_send(&self.network, &transfer) && !call.has_waited() {
+            self.scheduler.polling.note_local_send(call.thread, self.clock.now());
+        }
         self.with_network(|network, env| crate::network::handlers::socket_transfer(call, network, env, transfer))
     }
 

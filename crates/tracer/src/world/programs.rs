@@ -148,6 +148,11 @@ impl World {
         self.scheduler.polling.watch(program);
     }
 
+    /// Slows every thread down that sends to its own node thousands of times without a pause.
+    pub fn limit_local_loops(&mut self) {
+        self.scheduler.polling.watch_local_sends();
+    }
+
     /// How a program ended, if it has.
     pub fn exit(&self, running: ProgramId) -> Option<Exit> {
         self.processes.program(running).exit

@@ -14,6 +14,9 @@ use crate::trial::{Outcome, Trial};
 /// The turns of a link count as one call, since their numbers on a pooled connection never come again.
 pub(crate) const ANY_TURN: &str = "any turn";
 pub(crate) const ANY_TURN_PATTERN: &str = "^turn ";
+/// The caller of the workload's own calls. Their server differs from run to run, so their target is all nodes.
+pub(crate) const CLIENTS: &str = "clients";
+pub(crate) const ALL_NODES: &str = "all";
 /// A call is frequent if some load has never been longer without it.
 const MAX_FREQUENT_WAIT_MS: u64 = 1_500;
 /// Names that keep a value would otherwise grow without end.
@@ -139,8 +142,9 @@ impl CallCoverage {
         // A cluster with several roles has only heartbeats, and protocols of its own.
         let serves_request = |it: &&CallProfile| it.origin == CallOrigin::Request && it.call.name != ANY_TURN;
         if plan.applications.is_empty() && !targets.iter().any(serves_request) {
-            return Vec::new();
+            targets.clear();
         }
+        targets.extend(self.profiles.values().filter(|profile| profile.call.from == CLIENTS));
         // That workload breaks the calls of its requests itself.
         if plan.has_api {
             targets.retain(|profile| profile.origin == CallOrigin::Background);

@@ -7,7 +7,7 @@ use runner::calls::TlsContent;
 use serde::Serialize;
 
 use crate::coverage::Coverage;
-use crate::coverage::calls::{CallImpact, CallOrigin, LinkCall, MAX_CALLS};
+use crate::coverage::calls::{CLIENTS, CallImpact, CallOrigin, LinkCall, MAX_CALLS};
 use crate::kinds::KILL;
 use crate::reporting::summary::listed;
 use crate::space::BasePlan;
@@ -54,7 +54,7 @@ impl CallSummary {
         for profile in coverage.calls.targets(plan, &coverage.services) {
             let call = profile.call.clone();
             let is_spared = plan.application_kills.reason.is_none() && !plan.nodes_to_kill(None).contains(&call.from);
-            if profile.impact == CallImpact::Write && plan.allows(&KILL) && is_spared {
+            if profile.impact == CallImpact::Write && call.from != CLIENTS && plan.allows(&KILL) && is_spared {
                 summary.spared_callers.insert(names.node(&call.from));
             }
             let kinds = kinds_for(profile, plan).into_iter();

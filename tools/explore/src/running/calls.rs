@@ -7,7 +7,7 @@ use base::Time;
 use run::Folder;
 use runner::calls::{CallKind, CallProtocol, CallRecord, TlsContent};
 
-use crate::coverage::calls::{ANY_TURN, CallImpact, CallOrigin, CallProfile, LinkCall};
+use crate::coverage::calls::{ALL_NODES, ANY_TURN, CLIENTS, CallImpact, CallOrigin, CallProfile, LinkCall};
 use crate::space::BasePlan;
 use crate::strategies::calls::CALLS;
 use crate::trial::Trial;
@@ -28,7 +28,8 @@ pub(super) fn read(trial: &Trial, plan: &BasePlan, folder: &Folder, load_start: 
     };
     let has_faults = !trial.case.faults.is_empty();
     let may_show_more = !has_faults || plan.has_tests || trial.case.strategy.kind().name == CALLS.name;
-    if !may_show_more || !trial.links.iter().any(|(from, to)| is_between_roles(from, to)) {
+    let has_links = trial.links.iter().any(|(from, to)| is_between_roles(from, to));
+    if !may_show_more || !(has_links || plan.workload.has_client_programs) {
         return Vec::new();
     }
     let records = runner::calls::read(folder);
@@ -39,7 +40,10 @@ pub(super) fn read(trial: &Trial, plan: &BasePlan, folder: &Folder, load_start: 
     let has_requests = spans.clone().any(|span| load.contains(&span.start));
     let busy = BusyTimes::new(spans, records.last().map_or(0, |last| millis(last.sent)));
     let mut all = BTreeMap::<(LinkCall, CallImpact), Occurrences<'_>>::new();
-    for record in records.iter().filter(|record| is_between_roles(&record.from, &record.to)) {
+    // A library may repeat a commit by itself, while the first is still on its way.
+    let is_commit_of_client =
+        |it: &CallRecord| plan.workload.has_client_programs && it.from == CLIENTS && it.kind == CallKind::Commit;
+    for record in records.iter().filter(|it| is_between_roles(&it.from, &it.to) || is_commit_of_client(it)) {
         let Some(impact) = impact(record.kind) else { continue };
         if !is_starting(&record.from, millis(record.sent).saturating_sub(load.start), trial) {
             let occurrences = all.entry((link_call(record), impact)).or_default();
@@ -64,7 +68,7 @@ fn millis(time: Time) -> u64 {
 /// A service in which tests run during the load is a client, unless the plan has others.
 fn is_client(node: &str, plan: &BasePlan) -> bool {
     let has_endpoints = !plan.applications.is_empty() || !plan.load_targets.is_empty();
-    node == "clients" || (plan.runs_tests(node) && !has_endpoints)
+    node == CLIENTS || (plan.runs_tests(node) && !has_endpoints)
 }
 
 fn is_starting(node: &String, at_ms: u64, trial: &Trial) -> bool {
@@ -84,7 +88,8 @@ fn impact(kind: CallKind) -> Option<CallImpact> {
 
 fn link_call(record: &CallRecord) -> LinkCall {
     let name = if record.protocol == CallProtocol::Turns { ANY_TURN } else { &record.name };
-    LinkCall { from: record.from.clone(), to: record.to.clone(), name: name.into() }
+    let to = if record.from == CLIENTS { ALL_NODES } else { &record.to };
+    LinkCall { from: record.from.clone(), to: to.into(), name: name.into() }
 }
 
 /// The milliseconds in which some request of a client is under way.

@@ -31,6 +31,8 @@ pub(crate) struct WorkloadFreedom {
     pub can_skip: bool,
     /// Whether the clients follow the leader, and might as well begin at any node.
     pub can_spread: bool,
+    /// Whether its clients are programs, whose libraries have timeouts and retries of their own.
+    pub has_client_programs: bool,
     /// Whether it sends several operations on one key at once.
     pub has_bursts: bool,
 }
@@ -56,12 +58,13 @@ impl WorkloadFreedom {
                 && !plan.settings.has("workload.vary_length"),
             has_deletes: workload.get("deletes").is_some_and(|Share(share)| share > 0.0),
             can_skip: plan.has_load
-                && !plan.generator.listens()
+                && plan.generator.can_skip()
                 && plan.generator.preload() == 0
                 && plan.client.balance.is_none(),
             can_spread: plan.system.driver_properties().is_any_target_safe
                 && plan.client.redirects
                 && client.get::<String>("target").as_deref() == Some("leader"),
+            has_client_programs,
             has_bursts: plan.generator.burst() > 1,
             can_vary_size: plan.workload.name == "register",
             can_delete: matches!(plan.workload.name, "register" | "watch")

@@ -8,7 +8,7 @@ use base::Rng;
 use plan::FromValue;
 
 use crate::case::{Case, DrawnFault, Failpoint};
-use crate::coverage::calls::{ANY_TURN, ANY_TURN_PATTERN, CallImpact, CallOrigin, CallProfile, LinkCall};
+use crate::coverage::calls::{ANY_TURN, ANY_TURN_PATTERN, CLIENTS, CallImpact, CallOrigin, CallProfile, LinkCall};
 use crate::coverage::{Coverage, Novelty};
 use crate::drawing::DrawContext;
 use crate::drawing::settings::{SettingsPolicy, Variation};
@@ -19,7 +19,7 @@ use crate::strategies::{Strategy, StrategyKind, Weights};
 pub(crate) const CALLS: StrategyKind = StrategyKind {
     name: "calls",
     description: "calls between services",
-    // An application that faults may hit counts as a cluster. Real clusters have no calls to try.
+    // An application that faults may hit counts as a cluster. Real clusters have only the commits of their clients.
     weights: Weights { one_node: 10.0, cluster: 10.0, application: 10.0 },
     late_factor: 1.0,
     repeats_failpoints: false,
@@ -37,6 +37,9 @@ const DELAYS_MS: [RangeInclusive<u64>; 2] = [300..=800, 2_000..=6_000];
 const MAX_TURN: u64 = 12;
 const MAX_RESET_ATTEMPTS: u32 = 5;
 const MAX_FAULTS: usize = 40;
+const LATE_COMMITS: usize = 10;
+/// Each of several clients may be hit.
+const LATE_COMMITS_AT_ONCE: u32 = 3;
 /// Each may end the test that would have made the calls of the others.
 const MAX_RARE_FAULTS: usize = 8;
 /// A fault is given up if it has missed its call so much more often than it has hit it.
@@ -61,6 +64,11 @@ impl Strategy for Calls {
         let mut targets = targets(plan, context.coverage);
         rng.shuffle(&mut targets);
         targets.sort_by_key(CallTarget::rank);
+        if let Some(target) = targets.first().filter(|target| target.profile.call.from == CLIENTS) {
+            let policy = SettingsPolicy { variation: Variation::Never, needs_overlapping_requests: true };
+            return Some(context.complete(late_commits(target, plan, rng), policy, rng));
+        }
+        targets.retain(|target| target.profile.call.from != CLIENTS);
         let (mut frequent, mut rare): (Vec<_>, Vec<_>) = targets.into_iter().partition(|it| it.profile.is_frequent());
         frequent.truncate(MAX_FAULTS);
         let mut taken = BTreeSet::new();
@@ -84,6 +92,7 @@ impl Strategy for Calls {
 /// The kinds that the failure model has for a call, each with its interval.
 pub(crate) fn kinds_for(profile: &CallProfile, plan: &BasePlan) -> Vec<(Kind, u32)> {
     let mut kinds: Vec<(Kind, u32)> = match profile.impact {
+        _ if profile.call.from == CLIENTS => vec![(&DELAY, 2)],
         CallImpact::Write | CallImpact::Unknown => vec![(&LOST_REPLY, 2), (&RESET, 2), (&DELAY, 3), (&KILL, 4)],
         // Nothing has taken effect yet, so a lost reply or a kill would show no more than a reset.
         CallImpact::TransactionWrite => vec![(&RESET, 6), (&DELAY, 6)],
@@ -148,6 +157,26 @@ fn in_turn(targets: &[CallTarget<'_>], plan: &BasePlan, rounds: u64, rng: &mut R
     if rounds > 1 {
         case.set_load_ms((free_from_ms + plan.recover_ms).next_multiple_of(1000));
     }
+    case
+}
+
+/// Delays one commit of the clients after another. A library's own timeout is below `client.timeout`, so the delays
+/// reach from a tenth of that to all of it. Where a late commit lands is a matter of chance, so it takes many.
+fn late_commits(target: &CallTarget<'_>, plan: &BasePlan, rng: &mut Rng) -> Case {
+    let mut case = Case::default();
+    let wait_ms = target.profile.wait_ms.clamp(MIN_WAIT_MS, plan.timeout_ms.max(MIN_WAIT_MS));
+    let mut at_ms = rng.within(GAP_MS);
+    for _ in 0..LATE_COMMITS {
+        let longest_ms = plan.timeout_ms >> rng.below(3);
+        let delay_ms = rng.within(longest_ms * 2 / 5..=longest_ms).max(1);
+        let mut fault = target.fault(at_ms, wait_ms, u64::MAX, rng);
+        fault.options.insert("delay".into(), format!("{delay_ms}ms").literal());
+        fault.options.insert("limit".into(), LATE_COMMITS_AT_ONCE.to_string());
+        fault.lasts_ms = wait_ms + delay_ms;
+        at_ms = fault.end_ms() + rng.within(GAP_MS).max(plan.min_gap_ms.unwrap_or(0));
+        case.faults.push(fault);
+    }
+    case.set_load_ms((at_ms + plan.recover_ms).next_multiple_of(1000));
     case
 }
 

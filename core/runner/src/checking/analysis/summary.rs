@@ -41,7 +41,7 @@ struct FailureFacts<'r> {
     finding: &'r Finding,
     /// Empty unless it is an anomaly.
     anomaly: AnomalyFacts,
-    /// The title of the run's finding about lost writes, which counts them.
+    /// How many acknowledged writes the run has lost, if any.
     loss: Option<&'r str>,
     /// In order of sending.
     requests: Vec<NamedRequest>,
@@ -75,7 +75,9 @@ impl StoredRun {
         let namer = RequestNamer::from_run(self);
         let mut anomalies = check.into_iter().flat_map(|check| (0..check.anomalies.len()).map(move |at| (check, at)));
         let mut spans = results.whole_timeline.problem_spans.iter();
-        let loss = results.findings.iter().find(|it| it.kind == FindingKind::LostWrites).map(Finding::title);
+        let loss = results.findings.iter().find(|it| it.kind == FindingKind::LostWrites);
+        let loss = loss.and_then(|finding| finding.field("count")).map(String::from);
+        let without_anomaly = || AnomalyFacts { is_of_logs: self.checker.is_of_logs(), ..AnomalyFacts::default() };
         let mut signatures = BTreeSet::new();
         for finding in &mut results.findings {
             let anomaly = if matches!(finding.kind, FindingKind::Anomaly(_)) { anomalies.next() } else { None };
@@ -88,7 +90,8 @@ impl StoredRun {
             let requests = selection::requests(self, &namer, finding, &calls);
             let facts = FailureFacts {
                 finding,
-                anomaly: anomaly.map(|(check, index)| AnomalyFacts::collect(self, check, index)).unwrap_or_default(),
+                anomaly: anomaly
+                    .map_or_else(without_anomaly, |(check, index)| AnomalyFacts::collect(self, check, index)),
                 loss: loss.as_deref(),
                 span: selection::span(finding, &requests, on_timeline, self.plan.client.timeout),
                 requests,

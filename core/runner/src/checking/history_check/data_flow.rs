@@ -111,6 +111,7 @@ impl DataFlow {
         match operation.function() {
             "add" | "enqueue" => self.add_write(operation, key, operation.invoke.value()),
             "read" | "dequeue" | "drain" => self.add_read(operation, key, self.numbers(operation.value())),
+            "send" | "poll" | "txn" if self.kind == DataKind::Log => self.add_log_steps(operation, key),
             "txn" => {
                 for [function, key, value] in operation.value().items().filter_map(Value::tuple) {
                     match function.word() {
@@ -121,18 +122,18 @@ impl DataFlow {
             }
             "write" if self.kind == DataKind::Watch => self.add_write(operation, key, operation.invoke.value()),
             "poll" if self.kind == DataKind::Watch => self.add_watch(operation, key),
-            // All logs count as one key.
-            "send" => {
-                for [_, _, value] in operation.invoke.value().items().filter_map(Value::tuple) {
-                    self.add_write(operation, key, value);
-                }
-            }
-            "poll" => {
-                let logs = operation.value().items().filter_map(Value::tuple).flat_map(|[_, logs]| logs.pairs());
-                let records = logs.flat_map(|(_, records)| records.items()).filter_map(Value::tuple);
-                self.add_read(operation, key, records.map(|[_, value]| number(value)).collect());
-            }
             _ => {}
+        }
+    }
+
+    /// All logs count as one key.
+    fn add_log_steps(&mut self, operation: &EventPair<'_>, key: Value<'_>) {
+        for [_, _, value] in operation.invoke.value().items().filter_map(Value::tuple) {
+            self.add_write(operation, key, value);
+        }
+        for [_, logs] in operation.value().items().filter_map(Value::tuple) {
+            let records = logs.pairs().flat_map(|(_, records)| records.items()).filter_map(Value::tuple);
+            self.add_read(operation, key, records.map(|[_, value]| number(value)).collect());
         }
     }
 

@@ -49,6 +49,7 @@ struct FilterState {
 struct Attempt {
     process: u32,
     node: Option<NodeId>,
+    is_poll: bool,
     /// `None` while it is pending.
     has_succeeded: Option<bool>,
 }
@@ -130,7 +131,9 @@ impl OperationFilter for ClientFilter {
         }
         state.last_sent[state.slot(operation)] = operation.at;
         if is_counted {
-            state.attempts.push_back(Attempt { process: operation.process, node: operation.node, has_succeeded: None });
+            let DueOperation { process, node, request, .. } = *operation;
+            let is_poll = request.function == Function::Poll;
+            state.attempts.push_back(Attempt { process, node, is_poll, has_succeeded: None });
         }
         if state.attempts.len() > state.wanted_count() + SPARE_ATTEMPTS {
             let oldest_failure = state.attempts.iter().position(|it| it.has_succeeded == Some(false));
@@ -148,9 +151,12 @@ impl OperationFilter for ClientFilter {
             return;
         }
         let has_target = matches!(state.wait, Some(MoveWait::Answers(_, _, Some(_))));
-        let has_succeeded = completion.is_answer() && (has_target || !state.away.contains(&node));
+        let is_from_wanted_node = has_target || !state.away.contains(&node);
         let needs_load = state.needs_load();
         let attempt = state.attempts.iter_mut().rfind(|it| it.process == process && it.has_succeeded.is_none());
+        // A consumer fetches from all nodes, so its poll is credited to any of them.
+        let is_from_any_node = attempt.as_ref().is_some_and(|it| it.is_poll && it.node.is_none());
+        let has_succeeded = completion.is_answer() && (is_from_wanted_node || is_from_any_node);
         if has_succeeded && (attempt.is_some() || needs_load) {
             state.last_progress = at;
         }
@@ -182,6 +188,8 @@ impl FilterState {
 
     fn is_of_class(&self, request: &Request, class: OperationClass) -> bool {
         match class {
+            // They show nothing about the data.
+            _ if joins_logs(request) || matches!(request.function, Function::Commit | Function::Crash) => false,
             // Transactions, for example, read and write at once.
             OperationClass::Reads => !request.function.is_mutation() || !self.has_reads,
             OperationClass::Deletes => request.function == Function::Write && request.argument == NIL,
@@ -195,6 +203,8 @@ impl FilterState {
         match (&self.wait, self.access) {
             (Some(MoveWait::Replicas), _) | (_, ClientAccess::None) => false,
             (_, ClientAccess::All) => true,
+            // Polls depend on it.
+            _ if joins_logs(&operation.request) => is_connected,
             (Some(MoveWait::Answers(OperationClass::Reads | OperationClass::Deletes, ..)), _) => false,
             (_, ClientAccess::Reads) => is_connected && !operation.request.function.is_mutation(),
             _ => is_connected,
@@ -218,6 +228,10 @@ impl FilterState {
     fn slot(&self, operation: &DueOperation) -> usize {
         if self.counts(operation) { 2 } else { usize::from(operation.request.function.is_mutation()) }
     }
+}
+
+fn joins_logs(request: &Request) -> bool {
+    matches!(request.function, Function::Assign | Function::Subscribe)
 }
 
 #[cfg(test)]

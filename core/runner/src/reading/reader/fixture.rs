@@ -1,4 +1,4 @@
-//! Reads `[fixture]`, `[data]` and `[coverage]`.
+//! Reads `[build]`, `[fixture]`, `[data]` and `[coverage]`.
 
 use std::path::{Path, PathBuf};
 
@@ -9,6 +9,7 @@ use sut::{Launch, NodeTemplates, System, Transport};
 use workload::records::Dataset;
 
 use super::reference::FIXTURE;
+use crate::backend::build::Build;
 use crate::plan::FixtureSettings;
 use crate::plan::test_commands::texts;
 use crate::registry::BackendKind;
@@ -27,6 +28,10 @@ pub(super) fn read(root: &Table<'_>, system: Option<&mut System>, backend: &Back
     fixture.path_variables.extend(settings.coverage.as_ref().map(CoverageSettings::variable));
     fixture.files = datasets.iter().map(|it| (it.placeholder(), Path::new("data").join(it.file_name()))).collect();
     settings.datasets = datasets;
+    settings.build = root.table("build").and_then(|table| Build::from_plan(&table));
+    if settings.build.is_some() && (backend.is_remote || root.section("load").keys().contains(&"agents")) {
+        root.error("build", "other hosts do not get the result of a build", "install it there, and take this out");
+    }
     let Some(system) = system else { return settings };
     system.fixture = fixture;
     let is_simulated = backend.simulates_nodes;

@@ -205,6 +205,8 @@ pub(super) fn kind_of(setting: &str, registry: &Registry) -> Option<TextKind> {
     }
     Some(match keys[..] {
         ["system" | "client", "script"] | ["system", "files", _, .., "template"] => TextKind::Attached,
+        ["build", "files"] => TextKind::Attached,
+        ["build", "command" | "inputs"] => TextKind::Command,
         ["system", "bin" | "path" | "python"] | ["system", "requires", "file"] | ["faults", _, "bin"] => TextKind::Path,
         ["system", "file" | "images" | "input" | "folders"] => TextKind::File,
         ["client", "ca" | "cert" | "key" | "python"] | ["client", "tls", "ca"] => TextKind::Path,

@@ -17,6 +17,7 @@ pub(super) const SECTIONS: &[Section] = &[
             ),
         ],
     },
+    crate::backend::build::SECTION,
     FIXTURE,
     coverage::SECTION,
     PHASES,

@@ -35,7 +35,7 @@ pub(super) fn losses(operations: &[EventPair<'_>], has_retention: bool) -> Optio
     let final_polls = final_polls(operations);
     let mut losses = Vec::new();
     let mut is_known = true;
-    for (log, records) in sent_records(operations) {
+    for (log, records) in sent_records(operations, &final_polls) {
         let nodes = Vec::from_iter(final_polls.get(&log)?.values());
         let sends = BTreeMap::from_iter(records.iter().map(|record| (record.value, record.send)));
         let ranges = Vec::from_iter(nodes.iter().filter_map(|node| Some((node, node.first()?, node.last()?))));
@@ -61,7 +61,12 @@ pub(super) fn losses(operations: &[EventPair<'_>], has_retention: bool) -> Optio
             }
         }
         if !lost.is_empty() {
-            losses.push(lost_values(&format!("log {log}"), &lost, "missing from the final polls"));
+            let is_torn = |value: &i64| {
+                let send = sends[value];
+                send.function() == "txn" && steps(send.invoke.value(), "send").any(|it| is_polled(&final_polls, it))
+            };
+            let tear = if lost.iter().any(is_torn) { ", which have another part of a torn transaction" } else { "" };
+            losses.push(lost_values(&format!("log {log}"), &lost, &format!("missing from the final polls{tear}")));
         }
     }
     (is_known || !losses.is_empty()).then_some(losses)
@@ -79,9 +84,18 @@ impl FinalPolls {
     }
 }
 
-fn sent_records<'o, 'e>(operations: &'o [EventPair<'e>]) -> Keyed<Vec<SentRecord<'o, 'e>>> {
+/// A transaction with an unknown outcome counts too, if the final polls have a part of it.
+fn sent_records<'o, 'e>(
+    operations: &'o [EventPair<'e>],
+    final_polls: &Keyed<BTreeMap<String, FinalPolls>>,
+) -> Keyed<Vec<SentRecord<'o, 'e>>> {
+    let has_committed = |operation: &&EventPair<'_>| match (operation.function(), operation.outcome) {
+        ("send" | "txn", Outcome::Ok) => true,
+        ("txn", Outcome::Info) => steps(operation.invoke.value(), "send").any(|it| is_polled(final_polls, it)),
+        _ => false,
+    };
     let mut logs: Keyed<Vec<SentRecord<'_, '_>>> = Keyed::new();
-    for send in with_function(operations, "send").filter(|send| is_ok(send)) {
+    for send in operations.iter().filter(has_committed) {
         let mut answers = steps(send.value(), "send");
         for (log, value) in steps(send.invoke.value(), "send") {
             let offset = answers.next().and_then(|(_, record)| record.items().next()?.integer());
@@ -89,6 +103,11 @@ fn sent_records<'o, 'e>(operations: &'o [EventPair<'e>]) -> Keyed<Vec<SentRecord
         }
     }
     logs
+}
+
+fn is_polled(final_polls: &Keyed<BTreeMap<String, FinalPolls>>, (log, value): (i64, Value<'_>)) -> bool {
+    let mut nodes = final_polls.get(&log).into_iter().flat_map(BTreeMap::values);
+    nodes.any(|node| value.integer().is_some_and(|value| node.offsets.contains_key(&value)))
 }
 
 /// By log and node.
@@ -217,6 +236,20 @@ mod tests {
         assert_eq!(lost(&[1, 3]), [Some(2), Some(1)]);
         assert_eq!(lost(&[0, 1]), [Some(2), Some(2)]);
         assert_eq!(lost(&[]), [Some(4), None]);
+    }
+
+    #[test]
+    fn a_transaction_of_unknown_outcome_is_all_or_nothing() {
+        let losses = |first: &str, second: &str| {
+            let poll =
+                |log, records| format!(r#"final ok poll [["poll",{{"{log}":0}}]] [["poll",{{"{log}":[{records}]}}]]"#);
+            let polls = [poll(0, first), poll(0, ""), poll(1, second), poll(1, "")];
+            let mut operations = vec![r#"info txn [["send",0,10],["send",1,11]]"#];
+            operations.extend(polls.iter().map(String::as_str));
+            crate::losses(&history(&operations), "kafka").expect("they are known")
+        };
+        assert!(losses("", "").is_empty() && losses("[0,10]", "[0,11]").is_empty());
+        assert!(matches!(&losses("[0,10]", "")[..], [loss] if loss.description.contains("torn transaction")));
     }
 
     #[test]

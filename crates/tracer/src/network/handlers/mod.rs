@@ -13,4 +13,4 @@ mod stream;
 pub(crate) use self::bind::{bind, listen, multipath_socket};
 pub(crate) use self::connect::{connect, getpeername};
 pub(crate) use self::options::{getsockopt, setsockopt};
-pub(crate) use self::stream::{send_queue, shutdown, socket_transfer, splice, stops_before_send};
+pub(crate) use self::stream::{is_local_send, send_queue, shutdown, socket_transfer, splice, stops_before_send};

@@ -30,6 +30,12 @@ pub(crate) fn stops_before_send(
     transfer.writes && observer.stops_before(call, EventKind::Send, || receiver(network, transfer))
 }
 
+/// Whether a call sends on a TCP connection within its node.
+pub(crate) fn is_local_send(network: &Network, transfer: &Transfer) -> bool {
+    let role = || network.sockets.get(SocketId::from_stat(&transfer.stat)).map(|socket| socket.role);
+    transfer.writes && matches!(role(), Some(Role::Loopback(_)))
+}
+
 /// The name of the node that a socket sends to; `None` within a node.
 fn receiver(network: &Network, transfer: &Transfer) -> Option<String> {
     let Some(socket) = network.sockets.get(SocketId::from_stat(&transfer.stat)) else {

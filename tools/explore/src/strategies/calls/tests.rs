@@ -133,3 +133,16 @@ fn a_saved_failure_keeps_its_faults() {
     let saved = services(&format!("seed = 1\nvirtual.found_with.assize = '0.2.0'\nfaults.at = {}", case.faults_toml()));
     assert_eq!(saved.saved_case.unwrap().faults, case.faults);
 }
+
+#[test]
+fn the_commits_of_clients_are_only_delayed_and_up_to_their_timeout() {
+    let call = LinkCall { from: CLIENTS.into(), to: "all".into(), name: "EndTxn".into() };
+    let profile = CallProfile { call, impact: Write, origin: Request, wait_ms: 500, tls: None };
+    let first_run = Trial { call_profiles: vec![profile], ..Trial::new(Case::default(), Outcome::Passed) };
+    let case = DrySearch::new(cluster("")).after(first_run).cases(&CALLS).remove(0);
+    assert!(case.faults.iter().all(|fault| fault.kind == &DELAY && fault.name_in("from") == Some(CLIENTS)));
+    let delays =
+        case.faults.iter().map(|fault| fault.name_in("delay").unwrap().trim_end_matches("ms").parse().unwrap());
+    let delays: BTreeSet<u64> = delays.collect();
+    assert!(delays.first() < Some(&500) && (Some(&1_000)..=Some(&2_000)).contains(&delays.last()), "{delays:?}");
+}

@@ -137,10 +137,14 @@ fn of_logs(facts: &FailureFacts<'_>, anomaly: AnomalyType, name: &str) -> String
     let shows_loss =
         matches!(anomaly, AnomalyType::InconsistentOffset | AnomalyType::LostValue | AnomalyType::PollSkipped);
     let title = match facts.loss {
-        Some(loss) if shows_loss => loss,
-        _ => name,
+        Some(count) if shows_loss => lost_records(count),
+        _ => name.to_string(),
     };
     format!("{title}: {}", conclusion(facts, anomaly))
+}
+
+pub(super) fn lost_records(count: &str) -> String {
+    if count == "1" { "1 acknowledged record is lost".into() } else { format!("{count} acknowledged records are lost") }
 }
 
 /// Many writes make an amount, so one is named for all.

@@ -16,6 +16,12 @@ pub(super) fn describe(facts: &FailureFacts<'_>) -> String {
     if let FindingKind::Anomaly(anomaly) = facts.finding.kind {
         return anomalies::describe(facts, anomaly);
     }
+    if facts.finding.kind == FindingKind::LostWrites
+        && facts.anomaly.is_of_logs
+        && let Some((count, example)) = facts.loss.zip(facts.finding.evidence.first())
+    {
+        return format!("{}; in {}", anomalies::lost_records(count), example.text);
+    }
     let title = title(facts);
     let Some(first) = facts.requests.first() else {
         return match facts.finding.detail.as_str() {
