@@ -1,4 +1,4 @@
-//! Checks the dependencies between the crates against the `layers` block of ARCHITECTURE.md.
+//! Checks the dependencies between the crates against the `layers` block of docs/internals/invariants.md.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ fn root() -> &'static Path {
 }
 
 fn documented() -> Layers {
-    let page = std::fs::read_to_string(root().join("ARCHITECTURE.md")).expect("ARCHITECTURE.md");
+    let page = std::fs::read_to_string(root().join("docs/internals/invariants.md")).expect("the page");
     let block = page.split("```layers\n").nth(1).and_then(|rest| rest.split("```").next()).expect("a layers block");
     let line = |line: &str| {
         let (name, uses) = line.split_once(':').expect("`crate: uses`");

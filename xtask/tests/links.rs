@@ -1,8 +1,23 @@
 //! Checks that every relative link in the Markdown files leads to a file, and to a heading if it
-//! names one, and that the index of the manual lists every page.
+//! names one, and that the index of the manual lists every page. The same for the indexes of folders.
 
 use std::fs;
 use std::path::{Path, PathBuf};
+
+/// The root folders that have an index.
+const INDEXED: [&str; 11] = [
+    "backends",
+    "checkers",
+    "core",
+    "crates",
+    "drivers",
+    "plans",
+    "products",
+    "protocols",
+    "suites",
+    "systems",
+    "tools",
+];
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask is inside the workspace")
@@ -50,7 +65,7 @@ fn relative_links_lead_to_files_and_headings() {
     let mut broken = Vec::new();
     let folders = ["", "docs", "corpus", "crates/check", "checkers/txn", "checkers/verifier"];
     let heuristics = ["core/runner", "crates/calls", "crates/diagnosis", "crates/measure", "tools/api"];
-    for page in folders.into_iter().chain(heuristics).flat_map(pages).chain(manual()) {
+    for page in folders.into_iter().chain(heuristics).chain(INDEXED).flat_map(pages).chain(manual()) {
         for (file, anchor) in links(&page) {
             if !(file.exists() && (anchor.is_empty() || has_anchor(&file, &anchor))) {
                 broken.push(format!("{}: {}#{anchor}", page.display(), file.display()));
@@ -66,4 +81,28 @@ fn the_index_lists_every_page() {
     let missing: Vec<PathBuf> =
         manual().into_iter().filter(|page| listed.iter().all(|(file, _)| file != page)).collect();
     assert!(missing.is_empty(), "docs/README.md lacks {missing:#?}");
+}
+
+/// The name of a plan also stands for its variants.
+#[test]
+fn the_index_of_a_folder_names_all_that_is_in_it() {
+    for folder in INDEXED {
+        let index = prose(&root().join(folder).join("README.md"));
+        let cells = index.lines().filter_map(|line| line.strip_prefix("| `")?.split('|').next());
+        let listed = Vec::from_iter(cells.flat_map(|cell| cell.split('`').step_by(2)));
+        let paths = fs::read_dir(root().join(folder)).expect("a folder").flatten().map(|entry| entry.path());
+        let mut names = Vec::from_iter(paths.filter_map(|path| Some(path.file_stem()?.to_str()?.to_string())));
+        names.retain(|name| !["README", "runs", "__pycache__"].contains(&name.as_str()));
+        for name in &names {
+            let is_variant = |of: &&str| folder == "plans" && name.starts_with(&format!("{of}-"));
+            assert!(listed.iter().any(|it| it == name || is_variant(it)), "{folder}/README.md lacks `{name}`");
+        }
+        assert!(listed.iter().all(|it| names.iter().any(|name| name == it)), "{folder}/README.md lists too much");
+    }
+}
+
+#[test]
+fn the_architecture_stays_short() {
+    let text = fs::read_to_string(root().join("ARCHITECTURE.md")).expect("the page");
+    assert!(text.split_whitespace().count() <= 2_000);
 }

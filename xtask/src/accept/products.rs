@@ -98,7 +98,8 @@ fn cases() -> Result<Vec<Case>, String> {
         Case { expected: None, ..Case::from_file("etcd", "pause", "plans/etcd-pause.toml")? },
     ];
     // The plan `s3` has no store of its own.
-    for product in sorted_names(&root().join("products"))?.into_iter().filter(|product| product != "s3") {
+    let is_product = |name: &String| name != "s3" && name != "README.md";
+    for product in sorted_names(&root().join("products"))?.into_iter().filter(is_product) {
         let names = sorted_names(&root().join("products").join(&product))?;
         let mut plans: Vec<&str> = names.iter().filter_map(|name| name.strip_suffix(".toml")).collect();
         plans.sort_by_key(|plan| *plan != "plan");

@@ -15,7 +15,7 @@ fn every_file_of_a_product_is_built_in_and_every_plan_parses() {
     let names = |folder: &str| {
         let entries = std::fs::read_dir(root().join("products").join(folder)).expect("a folder").flatten();
         let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
-        names.filter(|name| name != "__pycache__").collect::<std::collections::BTreeSet<_>>()
+        names.filter(|name| name != "__pycache__" && name != "README.md").collect::<std::collections::BTreeSet<_>>()
     };
     assert_eq!(names(""), PRODUCTS.iter().map(|product| product.name.to_string()).collect());
     for product in PRODUCTS {
