@@ -14,12 +14,12 @@ if [ "${1:-}" != --measure ]; then
 extends = "kafka-load"
 testbed = "loopback"
 remove = ["client", "workload", "load", "objectives", "system.roles.broker.leader"]
-phases.load = "10m"
+phases = { warmup = "0s", load = "1s" }
 system.roles.broker.nodes = 1
 system.vars.min_insync = 1
 system.vars.more = "default.replication.factor=1\\noffsets.topic.replication.factor=1"
 tests.measure.command = "taskset -c 1 bash '$script' --measure '$assize' {n1.addr}"
-tests.measure.timeout = "10m"
+tests.measure.when = "after"
 END
     taskset -c 0 "$assize" run broker.toml --quiet >log 2>&1 || cat log
     cat results

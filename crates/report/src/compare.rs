@@ -132,7 +132,7 @@ const METRICS: &[MetricSpec] = &[
     },
     MetricSpec {
         key: "delivery",
-        name: "send to poll p99",
+        name: "delivery p99",
         unit: "us",
         more_is_better: false,
         value: |results| results.log_traffic.as_ref()?.send_to_poll_us_p99,

@@ -86,8 +86,8 @@ fn a_running_cluster_is_left_as_it_was() {
     bench.write("inner.sh", &script);
     bench.write(
         "outer.toml",
-        "extends = 'kafka-load'\ntestbed = 'loopback'\nload.rate = '2/s'\nphases = { warmup = '0s', load = '60s' }\n\
-         tests.inner.command = 'sh -e inner.sh {n1.addr} {n1.dir}'",
+        "extends = 'kafka-load'\ntestbed = 'loopback'\nload.rate = '2/s'\nphases = { warmup = '0s', load = '3s' }\n\
+         tests.inner = { when = 'after', command = 'sh -e inner.sh {n1.addr} {n1.dir}' }",
     );
     assize(&bench, &["run", "outer.toml"], &[]).expect(0);
     let folders = std::fs::read_to_string(bench.path("folders")).unwrap();
