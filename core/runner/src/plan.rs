@@ -23,6 +23,7 @@ use crate::run_folder::folder::Folder;
 
 mod admin;
 pub(crate) mod budgets;
+pub(crate) mod build;
 pub(crate) mod call_limits;
 pub(crate) mod recovery;
 pub(crate) mod tap;
@@ -175,7 +176,7 @@ pub(crate) struct FixtureSettings {
     /// Set while a snapshot is made: the run ends after the setup.
     pub stops_after_setup: bool,
     pub coverage: Option<coverage::CoverageSettings>,
-    pub build: Option<crate::backend::build::Build>,
+    pub build: Option<build::Build>,
 }
 
 impl RunPlan {

@@ -6,6 +6,7 @@ use std::path::Path;
 use report::RunResults;
 use sut::RunError;
 
+use crate::backend::build;
 use crate::backend::interface::Backend;
 use crate::backend::journal::Journal;
 use crate::backend::stop::Stop;
@@ -109,7 +110,7 @@ pub(crate) fn run_backend<'a>(
         return Err(RunError::Unavailable(format!("the program `{bin}` of the upgrade is missing; build it first")));
     }
     plan.settings = plan.edited_settings()?;
-    let build = plan.fixture.build.as_ref().map(|build| build.find_or_make(stop, emit)).transpose()?;
+    let build = plan.fixture.build.as_ref().map(|it| build::find_or_make(it, stop, emit)).transpose()?;
     if let Some(build) = &build {
         plan.system.info().build_folder.get_or_init(|| build.path().into());
     }

@@ -9,8 +9,8 @@ use sut::{Launch, NodeTemplates, System, Transport};
 use workload::records::Dataset;
 
 use super::reference::FIXTURE;
-use crate::backend::build::Build;
 use crate::plan::FixtureSettings;
+use crate::plan::build::Build;
 use crate::plan::test_commands::texts;
 use crate::registry::BackendKind;
 

@@ -17,7 +17,7 @@ pub(super) const SECTIONS: &[Section] = &[
             ),
         ],
     },
-    crate::backend::build::SECTION,
+    crate::plan::build::SECTION,
     FIXTURE,
     coverage::SECTION,
     PHASES,
