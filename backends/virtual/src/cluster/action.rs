@@ -49,8 +49,9 @@ impl VirtualCluster<'_> {
     pub(crate) fn poll_actions(&mut self) {
         let mut actions = std::mem::take(&mut self.actions);
         for RunningAction { node, name, state, has_reached_node, .. } in &mut actions {
+            let has_exited = self.exit(*node).is_some() && !self.leaders.is_down(*node);
             // The connection may break a little before the node's last process ends.
-            if *has_reached_node && state.as_ref().is_err_and(|it| !it.holds) && self.exit(*node).is_some() {
+            if *has_reached_node && has_exited && state.as_ref().is_err_and(|it| !it.holds) {
                 *state = Err(FaultEvidence::exit_during_action(*node, name));
             }
             let Ok(call) = state else { continue };

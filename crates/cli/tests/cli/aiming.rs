@@ -185,6 +185,16 @@ fn long_variables_do_not_hide_why_an_action_has_failed() {
 }
 
 #[test]
+fn a_later_kill_does_not_hide_that_an_action_has_failed() {
+    testkit::require!(virtual time);
+    testkit::require!(&["cc"], root = false);
+    let bench = with_store(Bench::new());
+    let faults = "faults.at=[{ kind = 'action', name = 'compact', at = '0s', lasts = '2s', target = 'n1' }, \
+                  { kind = 'kill', at = '1s', lasts = '100ms', target = 'n1' }]";
+    run(&bench, &["system.actions.compact=echo it is off >&2; exit 3", faults]).expect(2).says(&["it is off"]);
+}
+
+#[test]
 fn a_busy_node_that_serves_no_write_is_a_livelock() {
     testkit::require!(virtual time);
     testkit::require!(&["cc"], root = false);
