@@ -41,6 +41,9 @@ fn frames(input: &[u8]) {
     packet::segments(input);
     packet::fragments(input);
     packet::udp_reply(input, |query| fault::DnsAnswer::Fail.response(query));
+    packet::udp_data(input);
+    testbed::egress::queried_host(input);
+    testbed::egress::answered_addresses(input);
     packet::set_checksums(&mut input.to_vec());
 }
 

@@ -27,6 +27,7 @@ use serde_json::Value;
 use sut::{CLIENT_PORT, RunError, Site, System};
 use testbed::{Footprint, Guard, ProcessTreeMeter, RunTag};
 
+use crate::egress::EgressFilter;
 use crate::engine::{self, ContainerState};
 use crate::filter::NodeFilter;
 use crate::launcher::ComposeLauncher;
@@ -57,8 +58,7 @@ pub(crate) struct ComposeNodes<'a> {
     no_filter: OnceLock<Option<Unsupported>>,
     /// The addresses of the clients.
     gateways: Vec<IpAddr>,
-    /// Those of all services, also while they are not running.
-    pub fixed_addresses: Vec<IpAddr>,
+    pub egress: EgressFilter,
     pub networks: ProjectNetworks,
     tracked: Mutex<Vec<TrackedNode>>,
     /// The first process of each container on this machine, also of the services that are no nodes.
@@ -96,14 +96,9 @@ impl<'a> ComposeNodes<'a> {
         folder: &Folder,
     ) -> Result<(ComposeNodes<'a>, Vec<String>), RunError> {
         let (mut isolated, prefix) = (project.clone(), tools.docker.name_of(""));
-        let networks = ProjectNetworks::create(tools.docker, project, system.is_offline)?;
-        if system.is_offline && (system.publish || !networks.is_reachable) {
-            return Err(RunError::Unavailable(
-                "Docker publishes no port of a network without a route out, so with `system.offline` clients must reach \
-                 the containers' own addresses; rootless Docker, Docker Desktop and `system.publish` do not allow that"
-                    .into(),
-            ));
-        }
+        let networks = ProjectNetworks::create(tools.docker, project)?;
+        let egress = EgressFilter::new(project, &networks, &plan.system.info().allowed_hosts, tools.docker);
+        let egress_note = egress.apply(system, tools)?;
         let mut localhost = LocalhostPorts::claim(system, plan, &networks)?;
         let copied = crate::mounts::redirect_to_copies(&mut isolated, tools)?;
         crate::exec::mount_sdk_folders(&mut isolated, plan, folder)?;
@@ -111,9 +106,13 @@ impl<'a> ComposeNodes<'a> {
         let layout = crate::addresses::layout(system, project, &networks, &tag, plan, &mut localhost.published)?;
         let mut compose_file =
             crate::rewrite::compose_file(system, &isolated, &prefix, &networks, &localhost.published);
+        if egress.is_installed() {
+            crate::rewrite::add_name_servers(&mut compose_file, &networks);
+        }
         let build_notes = crate::mounts::exclude_runs_from_builds(&mut compose_file, tools);
         let mut notes = vec![format!("the Compose project is `{}`", tools.docker.name())];
         notes.extend(copied.iter().map(|path| format!("`{}` is mounted as a copy, with its files", short_path(path))));
+        notes.extend(egress_note);
         notes.extend(build_notes);
         notes.extend(localhost.notes);
         if !networks.is_reachable {
@@ -143,7 +142,7 @@ impl<'a> ComposeNodes<'a> {
             has_requested_links: AtomicBool::new(false),
             no_filter: OnceLock::new(),
             gateways,
-            fixed_addresses: networks.addresses.values().flat_map(BTreeMap::values).map(|ip| IpAddr::V4(*ip)).collect(),
+            egress,
             networks,
             tracked,
             root_processes: Mutex::default(),

@@ -1,67 +1,219 @@
-//! Keeps the containers from reaching anything but each other, with nftables rules in their network
-//! namespaces. The rules disappear with the containers, and the host's firewall is untouched.
-//!
-//! All services get them, because one may be a proxy for a database elsewhere.
+//! Blocks the services' connections to outside hosts with the filter of [`testbed::egress`], and
+//! says what it has blocked.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Mutex;
 
-use testbed::nftables::Ruleset;
+use base::thread::lock;
+use compose_system::{ComposeProject, ComposeSystem, Egress};
+use sut::outside::{AllowedHosts, refuse_stores};
+use sut::{Deployment as _, RunError};
+use testbed::egress::{BlockedAttempt, EgressSettings};
+use testbed::{DockerProject, EngineNetwork};
 
-use crate::containers::ComposeNodes;
-use crate::engine;
+use crate::networks::ProjectNetworks;
 use crate::shell::NetworkShell;
+use crate::tools::HostTools;
 
-const TABLE: &str = "assize_egress";
-const CHAIN: &str = "outgoing";
+pub(crate) const HELPER: &str = "egress";
+/// The address in `extra_hosts` that stands for the engine's machine.
+const HOST_GATEWAY: &str = "host-gateway";
+/// The default host name of a container is the start of its id.
+const SHORT_ID_LENGTH: usize = 12;
+const MAX_NOTES: usize = 10;
 
-/// Dropping it leaves the rules, because a command may still be running.
-#[derive(Default)]
+/// The filter of a run. Dropping it leaves the rules, which are removed after the containers.
 pub(crate) struct EgressFilter {
-    /// By the first process of the container. A restart replaces that, and the namespace.
-    shells: BTreeMap<u32, NetworkShell>,
+    settings: EgressSettings,
+    network: EngineNetwork,
+    names: HostNames,
+    /// `None` while the filter is not installed.
+    helper: Mutex<Option<NetworkShell>>,
+}
+
+/// What is needed to describe a blocked attempt in the words of the Compose file.
+#[derive(Default)]
+struct HostNames {
+    /// The names of services. The engine passes their lookups on while they are down.
+    own: BTreeSet<String>,
+    /// The start of the names of the run's containers.
+    prefix: String,
+    /// The service that has each address.
+    services: BTreeMap<IpAddr, String>,
+    /// The entries of `extra_hosts`.
+    extra: Vec<(String, IpAddr)>,
 }
 
 impl EgressFilter {
-    /// Installs the rules in each running container. `service` must be one of them.
-    pub fn close(&mut self, nodes: &ComposeNodes<'_>, service: &str) -> Result<(), String> {
-        let mut states = engine::inspect(nodes.tools.docker, nodes.project.services.keys());
-        states.retain(|_, state| state.is_up());
-        if !states.contains_key(service) {
-            return Err(format!("`{service}` is not running"));
+    /// Describes the filter, and installs nothing yet.
+    pub fn new(
+        project: &ComposeProject,
+        networks: &ProjectNetworks,
+        allowed: &AllowedHosts,
+        docker: &DockerProject,
+    ) -> EgressFilter {
+        let mut services = BTreeMap::new();
+        for (service, addresses) in &networks.addresses {
+            services.extend(addresses.values().map(|address| (IpAddr::V4(*address), service.clone())));
         }
-        let addresses = states.values().flat_map(|state| &state.addresses).chain(&nodes.fixed_addresses);
-        let rules = ruleset(&addresses.copied().collect(), nodes.system.is_offline).to_string();
-        for state in states.values() {
-            let known = self.shells.remove(&state.pid);
-            let entered = known.map_or_else(|| nodes.tools.network_shell(Some(state)), Ok);
-            let mut shell = entered.map_err(|error| error.to_string())?;
-            shell.nft(&rules)?;
-            self.shells.insert(state.pid, shell);
+        let extra = extra_hosts(project, docker);
+        let gateways = networks.gateways.iter().map(|gateway| IpAddr::V4(*gateway));
+        let settings = EgressSettings {
+            table: docker.name().into(),
+            bridges: networks.bridges.clone(),
+            services: services.keys().map(IpAddr::to_string).chain(networks.ipv6_subnets.iter().cloned()).collect(),
+            gateways: gateways.chain(networks.ipv6_gateways.iter().copied()).collect(),
+            allowed: allowed.clone(),
+            allowed_addresses: extra.iter().filter(|(name, _)| allowed.contains(name)).map(|(_, ip)| *ip).collect(),
+        };
+        let is_direct = testbed::is_root() && networks.is_reachable;
+        EgressFilter {
+            settings,
+            network: if is_direct { EngineNetwork::Direct } else { EngineNetwork::Container },
+            names: HostNames { own: project.own_hosts(), prefix: docker.name_of(""), services, extra },
+            helper: Mutex::default(),
+        }
+    }
+
+    /// Installs the filter as `system.offline` asks. Returns a note if the run goes on without it.
+    ///
+    /// # Errors
+    /// If it cannot be installed, and the run is not safe without it.
+    pub fn apply(&self, system: &ComposeSystem, tools: &HostTools<'_>) -> Result<Option<String>, RunError> {
+        if system.egress == Egress::Open {
+            return Ok(None);
+        }
+        let Err(why) = self.install(tools) else { return Ok(None) };
+        if system.egress == Egress::Blocked {
+            return Err(RunError::Unavailable(format!("with `system.offline` no route may lead out, but {why}")));
+        }
+        refuse_stores(system.outside_stores(), &self.settings.allowed, &why)?;
+        Ok(Some(format!("the services keep their route out, because {why}")))
+    }
+
+    pub fn is_installed(&self) -> bool {
+        lock(&self.helper).is_some()
+    }
+
+    /// Installs the filter, unless it is in place. The error says why that is impossible.
+    pub fn install(&self, tools: &HostTools<'_>) -> Result<(), String> {
+        let mut helper = lock(&self.helper);
+        // A project without networks has no route out anyway.
+        if helper.is_none() && !self.settings.bridges.is_empty() {
+            *helper = Some(self.start_helper(tools).map_err(|why| format!("connections cannot be blocked: {why}"))?);
         }
         Ok(())
     }
 
-    /// Removes the rules. Services may share a namespace, so the table may be gone already.
-    pub fn open(&mut self) -> Result<(), String> {
-        let script = format!("{}delete table inet {TABLE}", Ruleset::new(TABLE));
-        std::mem::take(&mut self.shells).values_mut().try_for_each(|shell| shell.nft(&script).map(drop))
+    fn start_helper(&self, tools: &HostTools<'_>) -> Result<NetworkShell, String> {
+        if sut::find_program("nft").is_none() {
+            return Err(format!("this machine has no `nft`; {}", testbed::install("nftables")));
+        }
+        let mut helper = tools.engine_helper(HELPER, self.network).map_err(|error| error.to_string())?;
+        tools.docker.register_filter(self.network).map_err(|error| error.to_string())?;
+        helper.send(&serde_json::to_string(&self.settings).expect("it has only texts"));
+        // The rules are one transaction, so after a failure there are none.
+        helper.expect("ready").inspect_err(|_| tools.docker.forget_filter())?;
+        Ok(helper)
+    }
+
+    /// Gives the services their route out back.
+    pub fn remove(&self, tools: &HostTools<'_>) -> Result<(), testbed::Error> {
+        lock(&self.helper).take();
+        tools.docker.remove_filter()
+    }
+
+    /// A sentence for each outside host that a service has tried to reach.
+    pub fn blocked(&self) -> Vec<String> {
+        let Some(answer) = lock(&self.helper).as_mut().map(|helper| helper.ask("blocked")) else { return Vec::new() };
+        match serde_json::from_str::<Vec<BlockedAttempt>>(&answer) {
+            Ok(attempts) => self.names.describe(&attempts, &self.settings.allowed),
+            Err(_) => vec![format!("it is unknown which outside hosts were blocked: {answer}")],
+        }
     }
 }
 
-/// It lists addresses and no subnets, because the gateway of a subnet is the host.
-fn ruleset(services: &BTreeSet<IpAddr>, answers_clients: bool) -> Ruleset {
-    let mut ruleset = Ruleset::new(TABLE);
-    ruleset.chain(CHAIN, "output", 0);
-    ruleset.rule(CHAIN, "oifname lo accept");
-    ruleset.rule(CHAIN, "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept");
-    for address in services {
-        let family = if address.is_ipv4() { "ip" } else { "ip6" };
-        ruleset.rule(CHAIN, &format!("{family} daddr {address} accept"));
+impl HostNames {
+    fn describe(&self, attempts: &[BlockedAttempt], allowed: &AllowedHosts) -> Vec<String> {
+        let mut services_by_host: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+        for attempt in attempts {
+            if self.is_own(&attempt.host) || attempt.host.ends_with(".arpa") || has_search_domain(attempt, attempts) {
+                continue;
+            }
+            let entry = self.extra.iter().find(|(_, address)| address.to_string() == attempt.host);
+            let service = self.services.get(&attempt.source).map(|service| format!("`{service}`"));
+            let services = services_by_host.entry(entry.map_or(&attempt.host, |(name, _)| name)).or_default();
+            services.insert(service.unwrap_or_else(|| format!("the container at {}", attempt.source)));
+        }
+        let sentence = |(host, services): (&&str, &BTreeSet<String>)| {
+            format!(
+                "{} tried to reach the outside host `{host}`, which was blocked; to allow it, add `{}` to the plan or with `--set`",
+                Vec::from_iter(services.iter().cloned()).join(" and "),
+                allowed.setting_with([*host])
+            )
+        };
+        let mut sentences = Vec::from_iter(services_by_host.iter().take(MAX_NOTES).map(sentence));
+        if services_by_host.len() > MAX_NOTES {
+            sentences.push("further outside hosts were blocked; `system.offline=false` allows all of them".into());
+        }
+        sentences
     }
-    if answers_clients {
-        ruleset.rule(CHAIN, "tcp flags & (syn | ack) != syn accept");
+
+    fn is_own(&self, host: &str) -> bool {
+        let is_id = host.len() == SHORT_ID_LENGTH && host.chars().all(|c| c.is_ascii_hexdigit());
+        is_id || self.own.contains(host) || host.starts_with(&self.prefix)
     }
-    ruleset.rule(CHAIN, "reject with icmpx type no-route");
-    ruleset
+}
+
+/// Whether a lookup only repeats one that has failed, with a search domain of `resolv.conf` added.
+fn has_search_domain(attempt: &BlockedAttempt, attempts: &[BlockedAttempt]) -> bool {
+    let is_start = |other: &BlockedAttempt| attempt.host.starts_with(&format!("{}.", other.host));
+    attempts.iter().any(|other| other.source == attempt.source && is_start(other))
+}
+
+fn extra_hosts(project: &ComposeProject, docker: &DockerProject) -> Vec<(String, IpAddr)> {
+    let format = "--format={{range .IPAM.Config}}{{.Gateway}} {{end}}";
+    let gateways =
+        std::cell::LazyCell::new(|| docker.run(["network", "inspect", format, "bridge"]).unwrap_or_default());
+    let mut hosts = Vec::new();
+    for (name, written) in project.services.values().flat_map(|service| service.extra_hosts()) {
+        let addresses = if written == HOST_GATEWAY { gateways.as_str() } else { written.trim_matches(['[', ']']) };
+        let addresses = addresses.split_whitespace().filter_map(|address| address.parse::<IpAddr>().ok());
+        hosts.extend(addresses.map(|address| (name.to_lowercase(), address)));
+    }
+    hosts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_outside_hosts_are_named_and_each_of_them_once() {
+        let app = IpAddr::from([10, 0, 0, 2]);
+        let worker = IpAddr::from([10, 0, 0, 3]);
+        let names = HostNames {
+            own: ["db".to_string()].into(),
+            prefix: "assize-1-".into(),
+            services: [(app, "app".into()), (worker, "worker".into())].into(),
+            extra: vec![("machine".into(), IpAddr::from([10, 9, 0, 1]))],
+        };
+        let attempts = [
+            (app, "db"),
+            (app, "db.corp.test"),
+            (app, "assize-1-db"),
+            (app, "0123456789ab"),
+            (app, "1.0.0.10.in-addr.arpa"),
+            (app, "pay.test"),
+            (app, "pay.test.corp.test"),
+            (worker, "pay.test"),
+            (worker, "10.9.0.1"),
+        ];
+        let attempts = attempts.map(|(source, host)| BlockedAttempt { source, host: host.into() });
+        expect_test::expect![[r#"
+            `worker` tried to reach the outside host `machine`, which was blocked; to allow it, add `system.allow_hosts=["mail.test", "machine"]` to the plan or with `--set`
+            `app` and `worker` tried to reach the outside host `pay.test`, which was blocked; to allow it, add `system.allow_hosts=["mail.test", "pay.test"]` to the plan or with `--set`"#]]
+        .assert_eq(&names.describe(&attempts, &AllowedHosts::new(&["mail.test"])).join("\n"));
+    }
 }

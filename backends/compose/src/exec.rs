@@ -52,15 +52,6 @@ fn mark(id: usize) -> String {
 }
 
 impl ComposeNodes<'_> {
-    /// `docker exec` with these options. Values are passed in the environment, because they may be secret.
-    pub(crate) fn exec_with(&self, options: &[&str], service: &str, id: usize, command: &HostCommand) -> Command {
-        lock(&self.exec_services).insert(service.into());
-        let mut exec = self.tools.docker.command(["exec", "--env", &mark(id)]);
-        exec.args(command.env.iter().map(|(name, _)| format!("--env={name}"))).envs(command.env.iter().cloned());
-        exec.args(options).arg(self.tools.docker.name_of(service)).args(&command.words);
-        exec
-    }
-
     /// The container whose network a service uses, if it is up.
     fn network_container(&self, service: &str) -> Option<ContainerState> {
         let owner = self.project.network_owner(service).to_string();
@@ -89,8 +80,13 @@ impl ComposeNodes<'_> {
 }
 
 impl Services for ComposeNodes<'_> {
+    /// Values are passed in the environment, because they may be secret.
     fn exec(&self, service: &str, id: usize, command: &HostCommand) -> Command {
-        self.exec_with(&[], service, id, command)
+        lock(&self.exec_services).insert(service.into());
+        let mut exec = self.tools.docker.command(["exec", "--env", &mark(id)]);
+        exec.args(command.env.iter().map(|(name, _)| format!("--env={name}"))).envs(command.env.iter().cloned());
+        exec.arg(self.tools.docker.name_of(service)).args(&command.words);
+        exec
     }
 
     fn tear_down(&self, service: &str, line: &str, limit: Duration) -> Result<(), String> {

@@ -10,7 +10,7 @@ use std::process::Child;
 use std::time::{Duration, Instant};
 
 use base::{NodeId, Time};
-use compose_system::{ImageHealthchecks, StartCondition};
+use compose_system::{Egress, ImageHealthchecks, StartCondition};
 use local_backend::{LocalNodes as _, not_ready};
 use runner::Stop;
 use runner::fixture::{ServiceLauncher, StepFailure};
@@ -54,13 +54,7 @@ impl NodeLauncher for ComposeLauncher<'_> {
     }
 
     fn start(&mut self, _nodes: &[NodeId], deadline: Time) -> Result<(), RunError> {
-        self.start_services(deadline)?;
-        // An internal network still reaches this machine, which may run a mail server.
-        let Some(node) = self.nodes.system.selection.nodes.first().filter(|_| self.nodes.system.is_offline) else {
-            return Ok(());
-        };
-        let closed = self.fixture.egress.close(self.nodes, node);
-        closed.map_err(|why| RunError::Unavailable(format!("the routes to this machine cannot be closed: {why}")))
+        self.start_services(deadline)
     }
 
     fn as_service_launcher(&mut self) -> Option<&mut dyn ServiceLauncher> {
@@ -126,7 +120,10 @@ impl ServiceLauncher for ComposeLauncher<'_> {
     }
 
     fn end_fixture(&mut self) -> Result<(), RunError> {
-        let opened = self.fixture.egress.open();
+        if self.nodes.system.egress != Egress::Open {
+            return Ok(());
+        }
+        let opened = self.nodes.egress.remove(self.nodes.tools);
         opened.map_err(|why| RunError::Unavailable(format!("the routes out stay closed after the fixture: {why}")))
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A run gets a project of its own. `networks` gives each service a fixed address, `mounts` copies
 //! what the services could write to, and `rewrite` puts both into the file that `launcher` hands to
-//! Compose. Then the local backend's run loop drives `containers`, which injects faults through the
+//! Compose. Before that, `egress` closes the routes out. Then the local backend's run loop drives `containers`, which injects faults through the
 //! engine and through `filter`. The registry of runs removes the project, however the run ends.
 
 #![forbid(unsafe_code)]
@@ -58,6 +58,9 @@ pub const BACKEND: BackendKind = {
 /// The built-in program that applies faults of flows in a container's network, with its name.
 pub const FLOW_HELPER: (&str, Helper) = ("flows", testbed::flows::serve);
 
+/// The built-in program that blocks connections to outside hosts.
+pub const EGRESS_HELPER: (&str, Helper) = (egress::HELPER, testbed::egress::serve);
+
 /// The built-in program that opens a socket in a container's network for a user other than root.
 pub const LISTEN_HELPER: (&str, Helper) = (listener::HELPER, listener::serve);
 
@@ -84,23 +87,13 @@ impl Backend for ComposeBackend {
         let no_filter = std::cell::LazyCell::new(|| filter::unavailable(&tools));
         let left_out =
             leave_out(plan, &|injection, plan| unsupported(injection, &plan.system, project, &|| no_filter.clone()))?;
-        if plan.system.fixture.service.is_some()
-            && let Some(obstacle) = &*no_filter
-        {
-            let text = format!("commands in `fixture.service` must reach only the run's services, but {obstacle}");
-            return Err(RunError::Unavailable(text));
-        }
-        if system.is_offline
-            && let Some(obstacle) = &*no_filter
-        {
-            return Err(RunError::Unavailable(format!("with `system.offline` no route may lead out, but {obstacle}")));
-        }
         upgrades::pull_images(plan, &docker)?;
         let (nodes, notes) = ComposeNodes::prepare(system, project, &tools, &guard, plan, journal.folder())?;
         journal.started(plan, BACKEND.name, &notes)?;
         journal.left_out(left_out)?;
         let result = local_backend::run_nodes(&nodes, plan, stop, journal)
             .and_then(|()| nodes.failed_helpers()?.into_iter().try_for_each(|note| journal.note(note)));
+        let result = report_blocked_hosts(result, nodes.egress.blocked(), journal);
         if result.is_ok() && system.requires_traffic {
             journal.folder().write_json(runner::record::IDLE_NODES_FILE, &nodes.idle_nodes())?;
         }
@@ -108,6 +101,18 @@ impl Backend for ComposeBackend {
             journal.note(format!("not removed yet, try `assize clean`: {}", left.join(", ")))?;
         }
         result
+    }
+}
+
+/// Adds the blocked hosts to the error, which they may explain, or else to the notes of the run.
+fn report_blocked_hosts(
+    result: Result<(), RunError>,
+    blocked: Vec<String>,
+    journal: &mut Journal<'_>,
+) -> Result<(), RunError> {
+    match result {
+        Err(RunError::Unavailable(text)) => Err(RunError::Unavailable([vec![text], blocked].concat().join("\n"))),
+        result => result.and(blocked.into_iter().try_for_each(|note| journal.note(note))),
     }
 }
 

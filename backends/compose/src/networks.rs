@@ -2,10 +2,11 @@
 //! otherwise hand the address of a killed container to the next one that starts.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 
 use compose_system::{AddressPool, ComposeProject};
+use ipnet::Ipv6Net;
 use serde_json::Value;
 use sut::RunError;
 use testbed::DockerProject;
@@ -17,6 +18,11 @@ pub(crate) struct ProjectNetworks {
     pub addresses: BTreeMap<String, BTreeMap<String, Ipv4Addr>>,
     /// The addresses from which containers see this machine's connections come.
     pub gateways: Vec<Ipv4Addr>,
+    /// The IPv6 subnets, in which the engine chooses the addresses.
+    pub ipv6_subnets: Vec<String>,
+    pub ipv6_gateways: Vec<IpAddr>,
+    /// By service, the gateway of a network that is not `internal`, if it has one.
+    pub default_gateways: BTreeMap<String, Ipv4Addr>,
     /// The interface of each network.
     pub bridges: Vec<String>,
     /// Whether this machine can reach those addresses. It cannot with rootless Docker or with an
@@ -25,32 +31,39 @@ pub(crate) struct ProjectNetworks {
 }
 
 impl ProjectNetworks {
-    /// With `are_internal`, none has a route out.
-    pub fn create(
-        docker: &DockerProject,
-        project: &ComposeProject,
-        are_internal: bool,
-    ) -> Result<ProjectNetworks, RunError> {
+    pub fn create(docker: &DockerProject, project: &ComposeProject) -> Result<ProjectNetworks, RunError> {
         let mut networks = ProjectNetworks { is_reachable: true, ..ProjectNetworks::default() };
         for (name, definition) in project.resources("networks") {
             let invalid = |why: String| RunError::Unavailable(format!("the network `{name}` {why}"));
             let configured = AddressPool::from_definition(definition).map_err(invalid)?;
-            let mut definition = definition.clone();
-            if are_internal {
-                definition["internal"] = true.into();
-            }
-            let created = create_network(docker, name, &definition).map_err(|error| creation_error(name, &error))?;
+            let created = create_network(docker, name, definition).map_err(|error| creation_error(name, &error))?;
             let bridge = format!("br-{:.12}", created["Id"].as_str().unwrap_or_default());
             networks.is_reachable &= Path::new("/sys/class/net").join(&bridge).exists();
             networks.bridges.push(bridge);
             let pool =
                 configured.or_else(|| chosen_pool(&created)).ok_or_else(|| invalid("has no IPv4 subnet".into()))?;
             networks.gateways.push(pool.gateway);
+            networks.add_ipv6_pools(&created);
             for (service, address) in pool.assign(project, name).map_err(invalid)? {
+                if definition["internal"] != true {
+                    networks.default_gateways.insert(service.clone(), pool.gateway);
+                }
                 networks.addresses.entry(service).or_default().insert(name.clone(), address);
             }
         }
         Ok(networks)
+    }
+
+    fn add_ipv6_pools(&mut self, inspected: &Value) {
+        for pool in inspected["IPAM"]["Config"].as_array().into_iter().flatten() {
+            let Some(subnet) = pool["Subnet"].as_str().and_then(|subnet| subnet.parse::<Ipv6Net>().ok()) else {
+                continue;
+            };
+            // Some engines add the length of the prefix, and some name no gateway.
+            let gateway = pool["Gateway"].as_str().and_then(|gateway| gateway.split('/').next()?.parse().ok());
+            self.ipv6_gateways.extend(gateway.or(subnet.hosts().nth(1)).map(IpAddr::V6));
+            self.ipv6_subnets.push(subnet.trunc().to_string());
+        }
     }
 }
 

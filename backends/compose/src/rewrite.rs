@@ -62,6 +62,21 @@ pub(crate) fn compose_file(
     file
 }
 
+/// Makes each service send the lookups of outside names to its gateway, where the egress filter
+/// sees them. The engine would otherwise send some from its own network, past the filter.
+pub(crate) fn add_name_servers(file: &mut Value, networks: &ProjectNetworks) {
+    for (service, gateway) in &networks.default_gateways {
+        let setting = &mut file["services"][service]["dns"];
+        let mut servers = match setting.take() {
+            Value::Array(servers) => servers,
+            Value::Null => Vec::new(),
+            server => vec![server],
+        };
+        servers.push(gateway.to_string().into());
+        *setting = servers.into();
+    }
+}
+
 /// A file as JSON, which is YAML too.
 pub(crate) fn to_text(file: &Value) -> String {
     let mut file = file.clone();

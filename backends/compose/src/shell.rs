@@ -26,10 +26,14 @@ impl NetworkShell {
         Ok(NetworkShell { input, output: BufReader::new(reader) })
     }
 
-    /// For the helper of flows, in place of `sh`: sends a line, and returns the next one.
+    /// Sends a line. If the program is gone, its output says why.
+    pub fn send(&mut self, line: &str) {
+        let _ = writeln!(self.input, "{line}");
+    }
+
+    /// For a helper in place of `sh`: sends a line, and returns the next one.
     pub fn ask(&mut self, request: &str) -> String {
-        // If it is gone, its output says why.
-        let _ = writeln!(self.input, "{request}");
+        self.send(request);
         (&mut self.output).lines().find_map(Result::ok).unwrap_or_else(|| "its helper has ended".into())
     }
 

@@ -5,12 +5,13 @@
 //! from this machine's files, and removed with the project.
 
 use std::collections::BTreeSet;
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
 use sut::find_program;
-use testbed::{DockerProject, Error, command_output, is_root};
+use testbed::{DockerProject, EngineNetwork, Error, command_output, is_root};
 
 use crate::engine::ContainerState;
 use crate::shell::NetworkShell;
@@ -43,6 +44,24 @@ impl<'a> HostTools<'a> {
         drop(command);
         helper.expect("ready").map_err(Error::State)?;
         Ok(helper)
+    }
+
+    /// Starts a built-in program in the network namespace of the engine.
+    pub fn engine_helper(&self, name: &str, network: EngineNetwork) -> Result<NetworkShell, Error> {
+        let assize = std::env::current_exe().unwrap_or_default();
+        let mut command = match network {
+            EngineNetwork::Direct => self.docker.adopt(Command::new(&assize)),
+            EngineNetwork::Container => {
+                let mount = format!("--volume={0}:{0}:ro", assize.display());
+                let capabilities = ["--cap-drop=ALL", "--cap-add=NET_ADMIN", "--cap-add=NET_RAW"];
+                let mut command =
+                    self.in_container(&[&["-i", "--network=host", &mount], &capabilities[..]].concat())?;
+                command.arg(&assize);
+                command
+            }
+        };
+        // It must outlast Ctrl-C, which ends a recording.
+        spawn(command.args(["client", name]).process_group(0))
     }
 
     /// A command that runs a built-in program in the network of a container. `option` is for `docker run`.

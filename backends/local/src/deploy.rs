@@ -9,6 +9,7 @@ use report::SkippedFault;
 use runner::logs::NodeExit;
 use runner::startup::StartHistory;
 use runner::{Folder, RunPlan, leave_out};
+use sut::outside::refuse_stores;
 use sut::{Launch, Layout, PortSpec, RunError, Site, System};
 use testbed::{ClientNamespace, Framing, Guard, Loopback, LoopbackOptions, Namespaces, RunTag, Testbed, User};
 
@@ -40,6 +41,7 @@ pub(crate) struct DeployedSystem {
     terminals: Mutex<AssertionTerminals>,
 }
 
+const OPEN_LOOPBACK: &str = "connections cannot be blocked on loopback; with `--set testbed=namespaces` they are";
 const STOP_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 impl DeployedSystem {
@@ -64,6 +66,12 @@ impl DeployedSystem {
             .and_then(|prepared| Ok((prepared.leave_out(plan, bypasses_relays)?, prepared)));
         refuse_missing(&plan.system, supported.as_ref().map(|(left_out, _)| &left_out[..]))?;
         let (left_out, PreparedTestbed { mut testbed, layout, mut notes }) = supported?;
+        let allowed_hosts = &plan.system.info().allowed_hosts;
+        if testbed.name() != crate::NAMESPACES.name {
+            refuse_stores(plan.system.deployment.outside_stores(), allowed_hosts, OPEN_LOOPBACK)?;
+        } else if !allowed_hosts.is_empty() {
+            notes.push("network namespaces have no route to `system.allow_hosts`; `testbed = \"loopback\"` has".into());
+        }
         if plan.system.driver.properties().needs_closed_nodes {
             testbed.nodes().hide_sockets();
         }

@@ -47,6 +47,7 @@ impl Backend for SshSettings {
         journal.emit(Event::Note { text: "copying assize to the hosts".into() })?;
         let prepared = prepare::prepare(self, plan, guard.tag(), journal.folder(), stop)?;
         let (nodes, checks) = (Arc::new(prepared.nodes), prepared.checks);
+        support::refuse_outside_stores(plan, self, &nodes.site)?;
         for folder in plan.system.programs().created_folders(&plan.system.servers(&nodes.site)) {
             support::refuse_node_folder(&folder, &nodes.site)?;
             guard.tag().add_temporary(&folder)?;

@@ -93,6 +93,11 @@ pub(crate) struct HostEntry {
 }
 
 impl HostEntry {
+    /// The host without the user, in lower case.
+    pub fn name(&self) -> String {
+        expand_variables(&self.host).rsplit('@').next().unwrap_or_default().to_lowercase()
+    }
+
     pub fn address(&self) -> Result<Option<IpAddr>, String> {
         let parse = |text: String| text.parse().map_err(|_| format!("`{text}` is no IP address"));
         self.address.as_deref().map(expand_variables).map(parse).transpose()

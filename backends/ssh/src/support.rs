@@ -5,9 +5,11 @@ use std::path::Path;
 use base::NodeId;
 use fault::{ClusterView, FaultAction, Injection, LinkRule, Requirement};
 use runner::{RunPlan, Unsupported};
-use sut::{Launch, RunError, Site};
+use sut::outside::{SettingOrigin, refuse_stores};
+use sut::{CLIENT_PORT, Launch, RunError, Site};
 
 use crate::protocol::HostCheck;
+use crate::settings::{HostEntry, SshSettings};
 
 /// Refuses a plan that cannot work, before any host is contacted.
 pub(crate) fn refuse_impossible(plan: &RunPlan) -> Result<(), RunError> {
@@ -24,6 +26,18 @@ pub(crate) fn refuse_impossible(plan: &RunPlan) -> Result<(), RunError> {
         plan.missing_here().join("\n")
     };
     if text.is_empty() { Ok(()) } else { Err(RunError::Unavailable(text)) }
+}
+
+/// Refuses a plan that points its nodes to a store on none of its hosts. The nodes inherit no
+/// variables from this machine.
+pub(crate) fn refuse_outside_stores(plan: &RunPlan, settings: &SshSettings, site: &Site) -> Result<(), RunError> {
+    let addresses = NodeId::all(plan.system.nodes()).filter_map(|node| site.layout.address(node, CLIENT_PORT));
+    let mut own_hosts = Vec::from_iter(addresses.map(|address| address.ip().to_string()));
+    own_hosts.extend(settings.hosts.iter().map(HostEntry::name));
+    let is_own = |host: &String| own_hosts.contains(host) || host == "localhost" || host.starts_with("127.");
+    let mut stores = plan.system.deployment.outside_stores();
+    stores.retain(|store| store.origin == SettingOrigin::Project && !is_own(&store.host));
+    refuse_stores(stores, &plan.system.info().allowed_hosts, "connections cannot be blocked on other hosts")
 }
 
 /// Refuses clients that work on files in a node's folder.

@@ -13,6 +13,7 @@ use crate::init_output::InitOutput;
 use crate::layout::{Layout, PortSpec};
 use crate::node_call::NodeCall;
 use crate::node_start::{NodeProgram, NodeSetup, NodeSpec, StartContext};
+use crate::outside::{AllowedHosts, OutsideStore};
 use crate::probe::{LeaderProbe, NodeStatus, Probe, ProbeError, ReadinessProbe};
 use crate::restart_policy::RestartPolicy;
 
@@ -54,6 +55,11 @@ pub trait Deployment: Send + Sync {
 
     /// Names and versions of the programs under test.
     fn versions(&self) -> Vec<(String, String)> {
+        Vec::new()
+    }
+
+    /// The stores that its nodes are configured to use, and that the run does not start.
+    fn outside_stores(&self) -> Vec<OutsideStore> {
         Vec::new()
     }
 
@@ -242,6 +248,8 @@ pub struct DeploymentInfo {
     pub needs_every_disk: bool,
     /// Whether its review reads the logs of the nodes, which a simulation must then write too.
     pub reviews_logs: bool,
+    /// The outside hosts that its nodes may reach.
+    pub allowed_hosts: AllowedHosts,
     /// What its [`cluster_init`](Lifecycle::cluster_init) has printed for the templates.
     pub init_output: InitOutput,
     /// What `{build}` stands for, once the plan's `[build]` is made. All copies share it.
@@ -271,6 +279,7 @@ impl DeploymentInfo {
             services: Vec::new(),
             needs_every_disk: false,
             reviews_logs: false,
+            allowed_hosts: AllowedHosts::default(),
             init_output: InitOutput::default(),
             build_folder: Default::default(),
         }

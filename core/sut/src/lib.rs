@@ -14,7 +14,8 @@
 //! [`SystemKind`] and [`DriverKind`] are the entries of the registry.
 //!
 //! [`tls`] reads the TLS settings of drivers, and [`log_scan`] finds crashes in the logs of nodes.
-//! [`memo`] keeps what the runs of a search would each find out again.
+//! [`memo`] keeps what the runs of a search would each find out again. [`outside`] is about the hosts
+//! that are no part of a run.
 
 #![forbid(unsafe_code)]
 
@@ -30,6 +31,7 @@ pub mod log_scan;
 pub mod memo;
 mod node_call;
 mod node_start;
+pub mod outside;
 mod probe;
 mod process_group;
 pub mod proto_files;
@@ -42,6 +44,7 @@ pub mod stack_trace;
 mod system;
 mod template;
 pub mod tls;
+pub mod words;
 
 pub use deployment::{
     Administration, CLIENT_PORT, Deployment, DeploymentInfo, Instrumentation, Launch, Lifecycle, MissingDependency,

@@ -65,6 +65,7 @@ static DRIVERS: &[DriverKind] = &[
 pub static CLIENT_PROGRAMS: &[(&str, stdio_driver::built_in::ClientProgram)] = &[
     (files_driver::DRIVER.name, files_driver::serve),
     (job_driver::DRIVER.name, job_driver::serve),
+    compose_backend::EGRESS_HELPER,
     compose_backend::FLOW_HELPER,
     compose_backend::LISTEN_HELPER,
     compose_backend::TAP_HELPER,

@@ -12,6 +12,19 @@ use crate::registry::{RUN_VARIABLE, RunTag, SweepReport};
 /// The label by which Compose marks the containers, volumes and networks of a project.
 const PROJECT_LABEL: &str = "com.docker.compose.project";
 
+/// A file in the project's folder says that its [egress filter](crate::egress) may exist.
+const DIRECT_FILTER_FILE: &str = "filter-installed-directly";
+const CONTAINER_FILTER_FILE: &str = "filter-installed-from-container";
+
+/// How the network namespace of the engine is entered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EngineNetwork {
+    /// It is ours, and we are root.
+    Direct,
+    /// By a container of the [tools image](DockerProject::tools_image).
+    Container,
+}
+
 /// The part of a Docker engine that belongs to one run: the containers, volumes and networks with
 /// its [`label`](Self::label), and the images and files named after it. All of it is removed when
 /// the run ends, or by the next sweep.
@@ -91,6 +104,44 @@ impl DockerProject {
         command_output(&mut self.command(arguments))
     }
 
+    /// Makes the project's removal include the table of its [egress filter](crate::egress), which
+    /// has the project's name.
+    ///
+    /// # Errors
+    /// If the project's folder cannot be written.
+    pub fn register_filter(&self, network: EngineNetwork) -> Result<()> {
+        let file = self.folder.join(match network {
+            EngineNetwork::Direct => DIRECT_FILTER_FILE,
+            EngineNetwork::Container => CONTAINER_FILTER_FILE,
+        });
+        std::fs::write(&file, "").context(|| format!("write `{}`", file.display()))
+    }
+
+    /// Removes that table, if there is one.
+    ///
+    /// # Errors
+    /// If `nft` fails.
+    pub fn remove_filter(&self) -> Result<()> {
+        let commands = crate::egress::removal(&self.name);
+        if self.folder.join(DIRECT_FILTER_FILE).exists() {
+            let nft = sut::find_program("nft").unwrap_or_else(|| "nft".into());
+            command_output(Command::new(nft).arg(&commands).process_group(0))?;
+        }
+        if self.folder.join(CONTAINER_FILTER_FILE).exists() {
+            let run = ["run", "--rm", "--pull=never", "--network=host", "--cap-drop=ALL", "--cap-add=NET_ADMIN"];
+            self.run(run.into_iter().chain([&*self.label(), &self.tools_image(), "nft", &commands]))?;
+        }
+        self.forget_filter();
+        Ok(())
+    }
+
+    /// Takes back [`register_filter`](Self::register_filter).
+    pub fn forget_filter(&self) {
+        for file in [DIRECT_FILTER_FILE, CONTAINER_FILTER_FILE] {
+            let _ = std::fs::remove_file(self.folder.join(file));
+        }
+    }
+
     /// Removes everything. The caller has killed the run's processes, which could add more.
     pub(crate) fn remove(&self, swept: &mut SweepReport) {
         let label_filter = format!("--filter=label={PROJECT_LABEL}={}", self.name);
@@ -108,7 +159,13 @@ impl DockerProject {
             remove("volume", &["--quiet", &format!("--filter=name={volume}")], &[]);
         }
         remove("network", &["--quiet", &label_filter], &[]);
-        let removed = self.remove_folder();
+        // A container that is left must keep its filter.
+        let is_stopped = self.run(["container", "ls", "--quiet", &label_filter]).is_ok_and(|ids| ids.trim().is_empty());
+        let removed = if is_stopped {
+            self.remove_filter().and_then(|()| self.remove_folder())
+        } else {
+            Err(Error::State(format!("the packet filter and the files of the Compose project `{}`", self.name)))
+        };
         if removed.is_ok() {
             remove("image", &["--format={{.Repository}}", &name_filter], &[]);
         }

@@ -12,7 +12,7 @@
 
 mod call_faults;
 pub(crate) mod connections;
-mod helper;
+pub(crate) mod helper;
 mod http;
 pub(crate) mod interceptor;
 mod ipv6;

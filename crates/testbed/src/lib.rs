@@ -22,6 +22,7 @@ pub mod child;
 mod compat;
 mod cpu_account;
 mod docker;
+pub mod egress;
 mod error;
 mod evidence;
 pub mod flows;
@@ -29,6 +30,7 @@ mod fuse;
 mod hidden_sockets;
 mod loopback;
 mod namespaces;
+mod nflog;
 pub mod nftables;
 mod nodes;
 mod ports;
@@ -46,7 +48,7 @@ mod user;
 
 #[doc(hidden)]
 pub use compat::*;
-pub use docker::{DockerProject, command_output};
+pub use docker::{DockerProject, EngineNetwork, command_output};
 pub use error::{Error, install};
 pub use evidence::{Evidence, Exit, NodeNumber};
 pub use fault::LinkRule;

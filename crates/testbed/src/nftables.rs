@@ -35,6 +35,11 @@ impl Ruleset {
         self.script += &format!("flush chain {table} {name}\n");
     }
 
+    /// Creates a set of values of this type, unless it exists.
+    pub fn set(&mut self, name: &str, value_type: &str) {
+        self.script += &format!("add set {} {name} {{ type {value_type}; }}\n", self.table);
+    }
+
     /// Appends a rule to a chain.
     pub fn rule(&mut self, chain: &str, rule: &str) {
         self.script += &format!("add rule {} {chain} {rule}\n", self.table);

@@ -27,6 +27,7 @@ use sut::{Driver, DriverKind, SystemKind};
 mod attached;
 mod command;
 mod endpoint;
+mod outside;
 mod probes;
 mod reference;
 mod roles;

@@ -97,6 +97,7 @@ pub(crate) const COMMAND: Section = Section {
             "environment variables of these commands, with the same placeholders: `{ MODE = \"fast\", TOKEN = \"{env.TOKEN}\" }`. \
              In virtual time they are added to a [clean environment](../guides/virtual-time.md#the-world)",
         ),
+        sut::outside::ALLOW_HOSTS,
         field("stop", "text", "none", "stops a node gracefully at the end, before the signals"),
         field(
             "restart",

@@ -10,10 +10,11 @@ use std::path::{Path, PathBuf};
 
 use plan::toml_text::{list, string};
 
+pub(crate) use self::command::joined;
 pub(crate) use self::databases::known_databases;
+pub(crate) use self::facts::host_names;
 use self::nodes::DraftedNodes;
 pub use self::nodes::drafted_roles;
-pub use self::outside_stores::store_hosts;
 use self::role::Role;
 use self::shape::Shape;
 use crate::program::ComposeProgram;
@@ -28,7 +29,6 @@ mod facts;
 mod front_door;
 mod images;
 mod nodes;
-mod outside_stores;
 mod ports;
 mod profiles;
 mod references;
@@ -36,7 +36,6 @@ mod role;
 mod shape;
 #[cfg(test)]
 mod tests;
-mod words;
 
 const HEAD: &str = "# Drafted from a Compose file. Check the lines with `TODO`, then try it with `assize try`.\n";
 const APPLICATION: &str = include_str!("../templates/application.toml");

@@ -14,6 +14,7 @@
 //! - `build_context`: keeps run folders out of built images.
 //! - `attributes`: the table of what virtual time models, ignores and refuses.
 //! - `isolation`: the settings that reach beyond a project, and are refused.
+//! - `outside`: which hosts belong to a project, and which stores beyond it its services use.
 //! - [`ServiceSelection`]: which services are nodes, and where clients connect.
 //! - [`ComposeSystem`]: the deployment that a plan describes.
 //! - [`draft_plan`]: a first plan for a file, by what each service is taken for.
@@ -33,6 +34,7 @@ mod draft;
 mod healthcheck;
 mod isolation;
 mod networks;
+mod outside;
 mod program;
 mod project;
 mod published;
@@ -50,7 +52,7 @@ pub use builds::ImageBuild;
 pub use copies::{holds_runs, paths_to_copy, resolve_path};
 pub use database_probe::read_database_replies;
 pub use dependencies::{ServiceDependency, StartCondition};
-pub use draft::{draft_from_config, draft_plan, draft_system, drafted_roles, store_hosts};
+pub use draft::{draft_from_config, draft_plan, draft_system, drafted_roles};
 pub use healthcheck::{Healthcheck, ImageHealthchecks};
 pub use isolation::bound_folder;
 pub use networks::AddressPool;
@@ -60,7 +62,7 @@ pub use published::PublishedPort;
 pub use selection::{ServiceEndpoint, ServiceSelection};
 pub use service::{BindMount, ComposeService};
 pub use source::ComposeSource;
-pub use system::ComposeSystem;
+pub use system::{ComposeSystem, Egress};
 
 /// The registry entry of `kind = "compose"`.
 pub const SYSTEM: SystemKind = {

@@ -60,9 +60,10 @@ pub(crate) const COMPOSE: Section = Section {
         field(
             "offline",
             "`true` or `false`",
-            "`false`",
-            "the services reach only each other, [and nothing outside](performance.md#from-a-recording)",
+            "`true`",
+            "the services reach only each other and `allow_hosts`; `false` gives them [their usual network](testbeds.md#outside-hosts)",
         ),
+        sut::outside::ALLOW_HOSTS,
         field(
             "foreign_ports",
             "list of numbers",

@@ -76,6 +76,16 @@ impl ComposeService {
         self.spec["networks"].as_object().into_iter().flatten().map(|(name, _)| name.as_str()).collect()
     }
 
+    /// The names and addresses that it adds to `/etc/hosts`.
+    pub fn extra_hosts(&self) -> Vec<(&str, &str)> {
+        let setting = &self.spec["extra_hosts"];
+        let mut hosts = Vec::from_iter(texts(setting).filter_map(|host| host.split_once(['=', ':'])));
+        for (name, addresses) in setting.as_object().into_iter().flatten() {
+            hosts.extend(texts(addresses).chain(addresses.as_str()).map(|address| (name.as_str(), address)));
+        }
+        hosts
+    }
+
     /// The host paths that it mounts.
     pub fn bind_mounts(&self) -> Vec<BindMount> {
         let mounts = self.mounts().enumerate().filter(|(_, (source, _))| source.starts_with('/'));

@@ -8,6 +8,7 @@ use std::time::Duration;
 use base::NodeId;
 use command_system::NodeProbes;
 use plan::{Document, EffectivePlan, Table};
+use sut::outside::{AllowedHosts, OutsideStore};
 use sut::{
     Administration, CLIENT_PORT, Deployment, DeploymentInfo, DriverKind, Launch, LeaderProbe, Lifecycle,
     MissingDependency, NodeCall, NodeSpec, NodeTemplates, PortSpec, Probe, ProbeError, ReadinessProbe, Servers, Site,
@@ -30,6 +31,17 @@ const READY_PORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a start may take by default, beside the waits for healthchecks.
 const BASE_START_LIMIT: Duration = Duration::from_secs(90);
 
+/// What `system.offline` asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Egress {
+    /// `true` is written, so a run that cannot block connections is refused.
+    Blocked,
+    /// The default. A run that cannot block connections is refused if it would use an outside store.
+    BlockedIfPossible,
+    /// `false`.
+    Open,
+}
+
 /// A Compose project, and what the plan says about it.
 #[non_exhaustive]
 pub struct ComposeSystem {
@@ -41,9 +53,8 @@ pub struct ComposeSystem {
     pub ports: BTreeMap<String, u16>,
     /// Whether clients use published ports even if they can reach the containers directly.
     pub publish: bool,
-    /// Whether the services have no route out.
-    #[doc(hidden, alias = "internal")]
-    pub is_offline: bool,
+    /// Whether connections to outside hosts are blocked.
+    pub egress: Egress,
     /// Whether restart policies apply as they are written, also once the nodes are ready.
     pub keeps_restart_policy: bool,
     /// The archives in which virtual time looks for images before it asks the engine.
@@ -123,7 +134,12 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
     info.settle = system.or_declared(COMPOSE.fields, "settle");
     let (publish, init) = (system.or_declared::<bool>(COMPOSE.fields, "publish"), system.unexpanded().get("init"));
     let keeps_restart_policy = system.get_or_declared(COMPOSE.fields, "keep_restart_policy");
-    let is_offline = system.get_or_declared(COMPOSE.fields, "offline");
+    let egress = match system.get("offline") {
+        Some(true) => Egress::Blocked,
+        Some(false) => Egress::Open,
+        None => Egress::BlockedIfPossible,
+    };
+    info.allowed_hosts = AllowedHosts::from_plan(system);
     let after_start = system.unexpanded().get("after_start");
     let image_archives = system.get("images").unwrap_or_default();
     let ready_ports = read_service_ports(system, "ready_ports", project.as_ref());
@@ -144,7 +160,7 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
         selection,
         ports,
         publish,
-        is_offline,
+        egress,
         keeps_restart_policy,
         image_archives,
         probes,
@@ -333,6 +349,10 @@ impl ComposeSystem {
 }
 
 impl Deployment for ComposeSystem {
+    fn outside_stores(&self) -> Vec<OutsideStore> {
+        self.project.as_ref().map(ComposeProject::outside_stores).unwrap_or_default()
+    }
+
     fn info(&self) -> &DeploymentInfo {
         &self.info
     }

@@ -156,7 +156,7 @@ fn is_latency(key: &str) -> bool {
 
 fn has_no_route_out(plan: &RunPlan) -> bool {
     match ComposeSystem::from_deployment(&*plan.system.deployment) {
-        Some(system) => system.is_offline,
+        Some(system) => system.egress == compose_system::Egress::Blocked,
         None => plan.testbed == "namespaces",
     }
 }

@@ -16,7 +16,6 @@ use crate::arguments::Setting;
 use crate::exit::{CliResult, Exit, stop_on_signals, unwritable, usage};
 use crate::test_command::{TEST_NAME, plan_for, shell_line};
 
-mod outside_stores;
 mod ports;
 mod session;
 
@@ -47,7 +46,6 @@ pub fn record(
     next: AfterRecording,
 ) -> CliResult<Stop> {
     let (mut plan, ports) = plan_with_ports(target, words, options)?;
-    outside_stores::confirm(&plan)?;
     let stop = stop_on_signals()?;
     let recording = Recording::create(har, import::MAX_INPUT_BYTES).map_err(|error| unwritable(har, error))?;
     let command = (!words.is_empty()).then(|| ForegroundCommand::new(words, TEST_NAME, options));

@@ -83,6 +83,7 @@ mod nothing_dropped;
 mod online;
 mod openapi;
 mod other_callers;
+mod outside_hosts;
 mod own_models;
 mod own_systems;
 mod packet_calls;

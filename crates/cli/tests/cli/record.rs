@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::os::unix::fs::MetadataExt as _;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -36,25 +36,6 @@ fn the_requests_of_a_command_end_up_only_in_a_private_file() {
     assert_eq!(entries[0]["response"]["content"]["text"], "password=hunter2");
     assert_eq!(entries[1]["request"]["postData"]["text"], "/wA=");
     assert_eq!(entries[1]["request"]["postData"]["encoding"], "base64");
-}
-
-#[test]
-#[ignore = "needs python3: cargo xtask test"]
-fn an_outside_store_is_named_and_a_terminal_is_asked_first() {
-    testkit::require!(&["python3"]);
-    let bench = bench_with_old_recording();
-    let store = "--set=system.env.DATABASE_URL=postgres://shop:hunter2@db.invalid/shop";
-    let arguments = [RECORD, &[store, "--", "python3", "record.py", "{addr}"]].concat();
-    let answers_no = "import pty, sys; sys.exit(pty.spawn(sys.argv[1:]) >> 8)";
-    bench.write("answer", "n\n");
-    let mut at_terminal = Command::new("python3");
-    at_terminal.args(["-c", answers_no, env!("CARGO_BIN_EXE_assize")]).args(&arguments).current_dir(bench.path("."));
-    at_terminal.stdin(std::fs::File::open(bench.path("answer")).expect("written"));
-    CommandOutput::of(at_terminal.output().expect("it runs")).expect(130).says(&["[y/N]", "nothing was started"]);
-    assert_eq!(std::fs::read_to_string(bench.path("walk.har")).expect("it stays"), "old");
-
-    let in_script = bench.assize(&arguments).expect(0).says(&["3 requests"]).err;
-    assert!(in_script.contains("`db.invalid`, by `DATABASE_URL`") && !in_script.contains("hunter2"), "{in_script}");
 }
 
 #[test]

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddrV4, SocketAddrV6};
 use std::os::fd::{AsRawFd, OwnedFd};
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -29,7 +29,8 @@ use super::queue::PacketQueues;
 use super::toxic_control::{TOXIC_MARK, TOXIC_PREFIX, ToxicRequest};
 use super::toxic_relay::ToxicRelay;
 use super::{connections, packet};
-use crate::namespaces::netlink::{Netlink, attribute, attributes};
+use crate::namespaces::netlink::Netlink;
+use crate::nflog::{LoggedPacket, PacketLog};
 
 /// The NFLOG group on which the helper listens.
 pub const LOG_GROUP: u16 = 0xa551;
@@ -38,28 +39,15 @@ pub const LOG_GROUP: u16 = 0xa551;
 /// on output would return an error to a sender of UDP, and TCP would take the packet for unsent.
 pub const DISCARD_MARK: u32 = 0xa500_0000;
 
-// From linux/netfilter/nfnetlink_log.h.
-const NFULNL_MSG_CONFIG: u16 = 4 << 8 | 1;
-const NFULA_CFG_CMD: u16 = 1;
-const NFULA_CFG_MODE: u16 = 2;
-const NFULA_CFG_QTHRESH: u16 = 5;
-const NFULA_PAYLOAD: u16 = 9;
-const NFULA_PREFIX: u16 = 10;
-
 /// Further packets wait in the socket's buffer.
 const MAX_UNREAD_PACKETS: usize = 1024;
-
-struct LoggedPacket {
-    prefix: String,
-    bytes: Vec<u8>,
-}
 
 /// Prints `ready`, and then serves until the input ends.
 ///
 /// # Errors
 /// If the sockets cannot be opened.
 pub fn serve(_arguments: &[String], input: &mut dyn BufRead, output: &mut dyn Write) -> io::Result<()> {
-    let log = open_log().map_err(|error| io::Error::other(format!("NFLOG cannot be read: {error}")))?;
+    let log = PacketLog::open(LOG_GROUP).map_err(|error| io::Error::other(format!("NFLOG cannot be read: {error}")))?;
     let open_raw = || net::socket(AddressFamily::INET, SocketType::RAW, Some(ipproto::RAW));
     // The mark is an option of the socket, so each thread has its own.
     let raw = open_raw()?;
@@ -67,7 +55,7 @@ pub fn serve(_arguments: &[String], input: &mut dyn BufRead, output: &mut dyn Wr
     add_discard_routes().map_err(|error| io::Error::other(format!("packets cannot be routed by mark: {error}")))?;
     let (sender, logged) = mpsc::sync_channel(MAX_UNREAD_PACKETS);
     let waker = sender.clone();
-    base::thread::spawn(move || read_log(&log, &sender));
+    base::thread::spawn(move || log.packets().try_for_each(|packet| sender.send(packet)).is_ok());
     let payload_faults = Arc::new(Mutex::new(PayloadFaults::default()));
     let shared = Arc::clone(&payload_faults);
     let toxics = Arc::new(Mutex::new(ToxicRelay::default()));
@@ -111,36 +99,11 @@ fn open_alias(request: &str, aliases: &mut BTreeMap<u16, PortAlias>) -> io::Resu
     Ok(())
 }
 
-fn open_log() -> io::Result<Netlink> {
-    let log = Netlink::open_for(net::netlink::NETFILTER)?;
-    log.enlarge_buffer();
-    // struct nfgenmsg; then: bind, copy whole packets, and deliver each at once.
-    let header = [[0, 0], LOG_GROUP.to_be_bytes()].concat();
-    let (bind, mode) = (attribute(NFULA_CFG_CMD, &[1]), attribute(NFULA_CFG_MODE, &[0, 0, 0xff, 0xff, 2, 0]));
-    log.request(NFULNL_MSG_CONFIG, 0, &[header, bind, mode, attribute(NFULA_CFG_QTHRESH, &1u32.to_be_bytes())])?;
-    Ok(log)
-}
-
 fn add_discard_routes() -> io::Result<()> {
     let routes = Netlink::open()?;
     // The container may have no IPv6.
     let _ = routes.route_mark_to_loopback(libc::AF_INET6, DISCARD_MARK);
     routes.route_mark_to_loopback(libc::AF_INET, DISCARD_MARK)
-}
-
-fn read_log(log: &Netlink, logged: &SyncSender<LoggedPacket>) {
-    let mut buffer = Vec::new();
-    loop {
-        // After an overrun some packets are lost, and TCP sends them again.
-        for (_, message) in log.receive(&mut buffer).unwrap_or_default() {
-            let find = |wanted| attributes(message.get(4..)?).find(|(kind, _)| *kind == wanted).map(|(_, value)| value);
-            let (Some(prefix), Some(payload)) = (find(NFULA_PREFIX), find(NFULA_PAYLOAD)) else { continue };
-            let prefix = String::from_utf8_lossy(prefix).trim_end_matches('\0').to_string();
-            if logged.send(LoggedPacket { prefix, bytes: payload.to_vec() }).is_err() {
-                return;
-            }
-        }
-    }
 }
 
 /// Sends each logged packet when it is due, or its reset at once.
@@ -228,7 +191,7 @@ fn send_all(raw: &OwnedFd, packets: &[MarkedPacket]) {
 }
 
 /// A packet that cannot be sent is lost, as on any network.
-fn send(raw: &OwnedFd, mark: u32, packet: &[u8]) {
+pub(crate) fn send(raw: &OwnedFd, mark: u32, packet: &[u8]) {
     let Some(&[a, b, c, d]) = packet.get(16..20) else { return };
     if !set_mark(raw, mark) {
         return;

@@ -74,6 +74,12 @@ pub(crate) fn reset_for_sender(packet: &[u8]) -> Option<Vec<u8>> {
     Some(reset)
 }
 
+/// The data of a UDP datagram.
+pub(crate) fn udp_data(packet: &[u8]) -> Option<&[u8]> {
+    let (UDP, start) = transport(packet)? else { return None };
+    Some(&packet[start + 8..])
+}
+
 /// The datagram that answers one of UDP. `respond` gets the data of the request.
 pub(crate) fn udp_reply(packet: &[u8], respond: impl Fn(&[u8]) -> Option<Vec<u8>>) -> Option<Vec<u8>> {
     let (UDP, start) = transport(packet)? else { return None };

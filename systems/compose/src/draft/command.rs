@@ -1,9 +1,9 @@
 //! Finds the program that a service ends up running: in `migrate && serve` it is `serve`.
 
 use serde_json::Value;
+use sut::words::{Words, is_in};
 
 use super::build_stage::BuildStage;
-use super::words::{Words, is_in};
 use crate::service::items;
 
 /// Programs that only start another.
@@ -67,7 +67,7 @@ fn operands(arguments: &[String]) -> Vec<String> {
 }
 
 /// A text, a number or a list of them, as one text.
-pub(super) fn joined(value: &Value) -> String {
+pub(crate) fn joined(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
         Value::Number(number) => number.to_string(),

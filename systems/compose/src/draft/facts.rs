@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use sut::outside::HostReference;
+use sut::words::Words;
+
 use super::build_stage::BuildStage;
 use super::command::{ServiceCommand, joined};
 use super::images::{Image, Purpose, image_name};
 use super::ports::ClientPort;
-use super::references::{self, HostReference};
-use super::words::Words;
+use super::references;
 use crate::isolation::violations;
 use crate::project::ComposeProject;
 use crate::service::{ComposeService, items, texts};
@@ -69,7 +71,7 @@ impl<'a> ServiceFacts<'a> {
 
     fn references(&self) -> Vec<HostReference> {
         let mut found = references::in_variables(self.service);
-        found.extend(references::in_text(&self.command.text));
+        found.extend(HostReference::all_in(&self.command.text));
         if self.purpose() == Some(Purpose::Proxy) {
             found.extend(references::in_configuration(self.service));
         }
@@ -129,7 +131,7 @@ impl<'a> ServiceFacts<'a> {
     }
 }
 
-pub(super) fn host_names(service: &ComposeService) -> Vec<&str> {
+pub(crate) fn host_names(service: &ComposeService) -> Vec<&str> {
     let mut names = vec![service.written_as.as_str()];
     names.extend(service.aliases.iter().map(String::as_str));
     names.extend(service.spec["hostname"].as_str());

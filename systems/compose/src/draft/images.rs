@@ -1,9 +1,10 @@
 //! The usual images: what they are for, and how clients talk to them.
 
+use sut::words::{Words, is_in};
+
 use super::build_stage::BuildStage;
 use super::command::ServiceCommand;
 use super::ports::WEB_PORTS;
-use super::words::{Words, is_in};
 use crate::service::ComposeService;
 
 /// Words that only name an edition of a product, as in `cp-kafka` and `redis-stack-server`.

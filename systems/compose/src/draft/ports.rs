@@ -1,9 +1,10 @@
 //! Finds the port on which a service serves its clients.
 
+use sut::outside::HostReference;
+use sut::words::is_in;
+
 use super::command::joined;
 use super::facts::ServiceFacts;
-use super::references;
-use super::words::is_in;
 
 pub(super) const HTTP_PORT: u16 = 80;
 pub(super) const FASTCGI_PORT: u16 = 9000;
@@ -131,7 +132,7 @@ fn in_variable(facts: &ServiceFacts<'_>, name: &str) -> Option<u16> {
 }
 
 fn in_healthcheck(facts: &ServiceFacts<'_>) -> Vec<u16> {
-    let requested = references::in_text(&joined(&facts.service.spec["healthcheck"]["test"]));
+    let requested = HostReference::all_in(&joined(&facts.service.spec["healthcheck"]["test"]));
     requested.iter().filter(|it| is_in("localhost 127.0.0.1 0.0.0.0", &it.host)).filter_map(|it| it.port).collect()
 }
 

@@ -2,24 +2,17 @@
 
 use std::path::PathBuf;
 
+use sut::outside::{HOST_VARIABLES, HostReference, address_words};
+use sut::words::{Words, is_in};
+
 use super::command::joined;
-use super::ports::{self, HTTP_PORT};
-use super::words::{Words, is_in};
+use super::ports;
 use crate::dockerfile::read_small_file;
 use crate::service::ComposeService;
 
-/// Words of variables in which a bare name is a host. In `DB_USER=postgres` it is not.
-pub(super) const HOST_VARIABLES: &str =
-    "*host hosts hostname server servers addr address endpoint broker brokers connection* dsn";
 /// Words of variables that list who may connect.
 const CALLER_VARIABLES: &str = "origin origins cors allowed trusted no";
 const CONFIGURATION_FILES: &str = "*.conf *.cfg *.template Caddyfile";
-
-/// A name that may be that of a service.
-pub(super) struct HostReference {
-    pub host: String,
-    pub port: Option<u16>,
-}
 
 pub(super) fn in_variables(service: &ComposeService) -> Vec<HostReference> {
     let environment = &service.spec["environment"];
@@ -30,10 +23,10 @@ pub(super) fn in_variables(service: &ComposeService) -> Vec<HostReference> {
             continue;
         }
         let value = joined(value);
-        references.extend(in_text(&value));
+        references.extend(HostReference::all_in(&value));
         if words.any_in(HOST_VARIABLES) {
             let port = ports::parse(&joined(&environment[name.replace("HOST", "PORT")]));
-            references.extend(pieces(&value).map(|host| HostReference { host: host.into(), port }));
+            references.extend(address_words(&value).map(|host| HostReference { host: host.into(), port }));
         }
     }
     references
@@ -52,24 +45,5 @@ pub(super) fn in_configuration(service: &ComposeService) -> Vec<HostReference> {
     let texts = Vec::from_iter(files.iter().filter_map(|file| read_small_file(file)));
     let lines = texts.iter().flat_map(|text| text.lines()).filter(|line| !line.trim_start().starts_with('#'));
     // In nginx, `http://api` may name a group of servers, so the scheme implies no port.
-    lines.flat_map(|line| in_text(&line.replace("http://", "//"))).collect()
-}
-
-/// The URLs of a text, and its words of the form `host:port`.
-pub(super) fn in_text(text: &str) -> Vec<HostReference> {
-    pieces(text).filter_map(parse_address).collect()
-}
-
-fn pieces(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|c: char| c.is_whitespace() || ",;=\"'()[]|".contains(c))
-}
-
-fn parse_address(text: &str) -> Option<HostReference> {
-    let after_scheme = text.split_once("//").map(|(_, rest)| rest);
-    let authority = after_scheme.unwrap_or(text).rsplit('@').next()?.split(['/', '?']).next()?;
-    let (host, port) = match authority.split_once(':') {
-        Some((host, port)) => (host, ports::parse(port)),
-        None => (authority, text.starts_with("http://").then_some(HTTP_PORT)),
-    };
-    (after_scheme.is_some() || port.is_some()).then(|| HostReference { host: host.into(), port })
+    lines.flat_map(|line| HostReference::all_in(&line.replace("http://", "//"))).collect()
 }

@@ -1,9 +1,10 @@
 //! Decides what a service is for. Its command and its place among the others count before its name.
 
+use sut::words::is_in;
+
 use super::facts::ServiceFacts;
 use super::images::Purpose;
 use super::ports::{DEVELOPMENT_PORTS, HTTP_PORT};
-use super::words::is_in;
 
 pub(super) const API_NAMES: &str = "*api *backend back server app application core";
 pub(super) const WEB_NAMES: &str = "web webapp webserver www site website";
