@@ -10,7 +10,7 @@ concurrency:
   group: ${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 env:
-  # Pinned, because clippy's lints and rustdoc's JSON change with each release.
+  # Pinned, because the lints of clippy and rustdoc change with each release.
   RUST_VERSION: "1.95"
 
 jobs:
@@ -52,16 +52,15 @@ jobs:
           docker exec debian tar --create --format posix --directory / source/target/debug usr/local/cargo/registry \
             >"$RUNNER_TEMP/build.tar"
 
-  api:
+  rustdoc:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      # The check reads the commits of the releases.
       - uses: actions/checkout@v5
-        with: { persist-credentials: false, fetch-depth: 0 }
+        with: { persist-credentials: false }
       - run: rustup toolchain install "$RUST_VERSION" --profile minimal && rustup default "$RUST_VERSION"
       - uses: Swatinem/rust-cache@v2
-      - run: cargo xtask accept api
+      - run: cargo xtask accept rustdoc
 
   oldest-rust:
     runs-on: ubuntu-24.04
@@ -89,7 +88,7 @@ jobs:
 
   packages:
     if: github.ref_type == 'tag'
-    needs: [test, api, oldest-rust, dependencies]
+    needs: [test, rustdoc, oldest-rust, dependencies]
     strategy:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]

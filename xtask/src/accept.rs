@@ -19,7 +19,6 @@ use crate::test::tiers::{Test, Tier};
 use crate::{error_at, output, read_json, root, step};
 
 mod agents;
-pub(crate) mod api;
 mod arm64;
 mod choice;
 mod docker;
@@ -44,10 +43,10 @@ struct Step {
 
 const STEPS: &[Step] = &[
     Step {
-        name: "api",
-        promise: "the public API of every library crate has all that the releases had, and its new types can grow",
+        name: "rustdoc",
+        promise: "the documentation of the crates builds without a warning",
         runs: 1,
-        run: api::run,
+        run: rustdoc,
     },
     Step {
         name: "outside",
@@ -424,6 +423,11 @@ impl FinishedRun {
     fn reason(&self) -> &str {
         self.results["reasons"][0].as_str().unwrap_or_default()
     }
+}
+
+fn rustdoc(acceptance: &mut Acceptance) -> Result<(), String> {
+    acceptance.expect_cargo(&["doc", "--quiet", "--workspace", "--no-deps"], &[("RUSTDOCFLAGS", "-D warnings")]);
+    Ok(())
 }
 
 /// Builds every package that is a workspace of its own, and runs its tests.

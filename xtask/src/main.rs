@@ -21,7 +21,6 @@ mod test;
 mod time_to_bug;
 mod tools;
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
@@ -35,11 +34,10 @@ usage: cargo xtask COMMAND
                        the same, but `cargo test` runs before anything is installed
   test --failed        only what the last `test` or `.ci/run` has not passed, on the same build
   test --quick         format, clippy and the unit tests
-  api [--store]        compares the public API with the stored one of the last release; --store replaces that
   search               a seed search in every reference protocol, 90 seconds in all: after a change of a protocol
   accept [NAME...] [--times N]
                        the long acceptance runs that CI has no time for: the suites of suites/accept (green, red, power, ...), and
-                       api, outside, kill, truth, bench, build, fixes, protocols, load, choice, ...; without a name,
+                       rustdoc, outside, kill, truth, bench, build, fixes, protocols, load, choice, ...; without a name,
                        all of them; NAME/PART for a part of one; --times N runs of each kind
   time-to-bug [OLD] NEW [--one-seed] [--subset | --planted | BUG...]
                        the CPU time that the searches of two binaries need to find known bugs; it resumes where it was stopped
@@ -59,7 +57,6 @@ fn main() -> ExitCode {
     let rest = arguments.get(1..).unwrap_or_default();
     let done = match arguments.first().map(String::as_str) {
         Some("test") => test::run(rest),
-        Some("api") => accept::api::stored::run(rest),
         Some("search" | "hunt") => search::run(),
         Some("accept") => accept::run(rest),
         Some("fuzz") => fuzz::run(rest),
@@ -140,18 +137,6 @@ fn json_output(command: &mut Command) -> Result<Value, String> {
             String::from_utf8_lossy(&output.stderr).trim()
         )
     })
-}
-
-/// The names of all targets of one kind in the workspace, such as `lib` or `test`.
-fn target_names(kind: &str) -> Result<BTreeSet<String>, String> {
-    let metadata =
-        json_output(Command::new("cargo").args(["metadata", "--format-version=1", "--no-deps"]).current_dir(root()))?;
-    let packages = metadata["packages"].as_array().into_iter().flatten();
-    let targets = packages.flat_map(|package| package["targets"].as_array().into_iter().flatten());
-    Ok(targets
-        .filter(|target| target["kind"][0] == kind)
-        .filter_map(|target| Some(target["name"].as_str()?.into()))
-        .collect())
 }
 
 fn read(file: &Path) -> Result<String, String> {

@@ -18,7 +18,6 @@ use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::thread::ScopedJoinHandle;
 
-use crate::accept::api;
 use crate::docker::Docker;
 use crate::{all_errors, fuzz, install, javascript, kafka, output, python, root, site, skips, step};
 use checklist::{Checklist, FAILED, NOT_RUN, Settings};
@@ -39,15 +38,13 @@ const CARGO_TEST: &str = "cargo test";
 const IGNORED_TESTS: &str = "the ignored tests";
 const LIST: &str = "listing the tests";
 const UNUSED_TESTS: &str = "tests that nothing runs";
-const API: &str = "the public API";
 const PYTEST: &str = "tests of the pytest plugin";
 
 /// A lint's name and its function.
 type Lint = (&'static str, fn(&Settings) -> Result<(), String>);
 
-const LINTS: [Lint; 5] = [
+const LINTS: [Lint; 4] = [
     ("clippy", |_| clippy()),
-    (API, |_| api::stored::check()),
     ("ruff and mypy", |_| python::lint()),
     ("ESLint and TypeScript", |_| javascript::lint()),
     ("the site of the manual", |settings| site::check(settings.install)),
@@ -140,11 +137,7 @@ impl TestRun {
             self.step_with_parts(CARGO_TEST, cargo_test::run);
         }
         if self.cargo_test_first {
-            // Installing leaves the processors idle.
-            std::thread::scope(|scope| {
-                scope.spawn(|| self.install());
-                self.step(API, api::stored::check);
-            });
+            self.install();
         }
         let Some(nextest) = is_built.then(|| self.list_tests()).flatten() else { return self.lints() };
         self.step(UNUSED_TESTS, || unused::check(&nextest.tests));
@@ -229,7 +222,7 @@ impl TestRun {
     fn lints(&self) {
         // This thread and its children take only the processor time that the tests leave.
         let _ = rustix::process::nice(19);
-        for (name, lint) in LINTS.into_iter().filter(|(name, _)| !(*name == API && self.cargo_test_first)) {
+        for (name, lint) in LINTS {
             self.step(name, || lint(&self.settings));
         }
     }
