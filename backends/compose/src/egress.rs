@@ -33,7 +33,7 @@ pub(crate) struct EgressFilter {
 }
 
 /// What is needed to describe a blocked attempt in the words of the Compose file.
-#[derive(Default)]
+#[derive(Clone)]
 struct HostNames {
     /// The names of services. The engine passes their lookups on while they are down.
     own: BTreeSet<String>,
@@ -125,12 +125,19 @@ impl EgressFilter {
     }
 
     /// A sentence for each outside host that a service has tried to reach.
-    pub fn blocked(&self) -> Vec<String> {
+    pub fn blocked(&self, docker: &DockerProject) -> Vec<String> {
         let Some(answer) = lock(&self.helper).as_mut().map(|helper| helper.ask("blocked")) else { return Vec::new() };
-        match serde_json::from_str::<Vec<BlockedAttempt>>(&answer) {
-            Ok(attempts) => self.names.describe(&attempts, &self.settings.allowed),
-            Err(_) => vec![format!("it is unknown which outside hosts were blocked: {answer}")],
+        let Ok(attempts) = serde_json::from_str::<Vec<BlockedAttempt>>(&answer) else {
+            return vec![format!("it is unknown which outside hosts were blocked: {answer}")];
+        };
+        let mut names = self.names.clone();
+        // Only the IPv4 addresses are fixed.
+        if attempts.iter().any(|attempt| attempt.source.is_ipv6()) {
+            for (service, state) in crate::engine::inspect(docker, BTreeSet::from_iter(self.names.services.values())) {
+                names.services.extend(state.addresses.into_iter().map(|address| (address, service.clone())));
+            }
         }
+        names.describe(&attempts, &self.settings.allowed)
     }
 }
 
@@ -173,14 +180,14 @@ fn has_search_domain(attempt: &BlockedAttempt, attempts: &[BlockedAttempt]) -> b
 }
 
 fn extra_hosts(project: &ComposeProject, docker: &DockerProject) -> Vec<(String, IpAddr)> {
-    let format = "--format={{range .IPAM.Config}}{{.Gateway}} {{end}}";
-    let gateways =
-        std::cell::LazyCell::new(|| docker.run(["network", "inspect", format, "bridge"]).unwrap_or_default());
+    let host_gateways = std::cell::LazyCell::new(|| crate::networks::host_gateways(docker));
     let mut hosts = Vec::new();
     for (name, written) in project.services.values().flat_map(|service| service.extra_hosts()) {
-        let addresses = if written == HOST_GATEWAY { gateways.as_str() } else { written.trim_matches(['[', ']']) };
-        let addresses = addresses.split_whitespace().filter_map(|address| address.parse::<IpAddr>().ok());
-        hosts.extend(addresses.map(|address| (name.to_lowercase(), address)));
+        let addresses = match written {
+            HOST_GATEWAY => host_gateways.clone(),
+            _ => Vec::from_iter(written.trim_matches(['[', ']']).parse().ok()),
+        };
+        hosts.extend(addresses.into_iter().map(|address| (name.to_lowercase(), address)));
     }
     hosts
 }

@@ -93,7 +93,7 @@ impl Backend for ComposeBackend {
         journal.left_out(left_out)?;
         let result = local_backend::run_nodes(&nodes, plan, stop, journal)
             .and_then(|()| nodes.failed_helpers()?.into_iter().try_for_each(|note| journal.note(note)));
-        let result = report_blocked_hosts(result, nodes.egress.blocked(), journal);
+        let result = report_blocked_hosts(result, nodes.egress.blocked(&docker), journal);
         if result.is_ok() && system.requires_traffic {
             journal.folder().write_json(runner::record::IDLE_NODES_FILE, &nodes.idle_nodes())?;
         }

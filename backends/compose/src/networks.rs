@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 
 use compose_system::{AddressPool, ComposeProject};
-use ipnet::Ipv6Net;
+use ipnet::IpNet;
 use serde_json::Value;
 use sut::RunError;
 use testbed::DockerProject;
@@ -55,16 +55,28 @@ impl ProjectNetworks {
     }
 
     fn add_ipv6_pools(&mut self, inspected: &Value) {
-        for pool in inspected["IPAM"]["Config"].as_array().into_iter().flatten() {
-            let Some(subnet) = pool["Subnet"].as_str().and_then(|subnet| subnet.parse::<Ipv6Net>().ok()) else {
-                continue;
-            };
-            // Some engines add the length of the prefix, and some name no gateway.
-            let gateway = pool["Gateway"].as_str().and_then(|gateway| gateway.split('/').next()?.parse().ok());
-            self.ipv6_gateways.extend(gateway.or(subnet.hosts().nth(1)).map(IpAddr::V6));
-            self.ipv6_subnets.push(subnet.trunc().to_string());
+        for (subnet, gateway) in subnets(inspected).filter(|(_, gateway)| gateway.is_ipv6()) {
+            self.ipv6_subnets.push(subnet.to_string());
+            self.ipv6_gateways.push(gateway);
         }
     }
+}
+
+/// The addresses for which `host-gateway` stands: those of the engine's default network.
+pub(crate) fn host_gateways(docker: &DockerProject) -> Vec<IpAddr> {
+    let inspected = docker.run(["network", "inspect", "bridge"]).unwrap_or_default();
+    subnets(&serde_json::from_str::<Value>(&inspected).unwrap_or_default()[0]).map(|(_, gateway)| gateway).collect()
+}
+
+/// The subnets of an inspected network, each with its gateway. Some engines name no gateway, and
+/// some add the length of the prefix to it.
+fn subnets(inspected: &Value) -> impl Iterator<Item = (IpNet, IpAddr)> {
+    inspected["IPAM"]["Config"].as_array().into_iter().flatten().filter_map(|pool| {
+        let subnet = pool["Subnet"].as_str()?.parse::<IpNet>().ok()?.trunc();
+        let written = pool["Gateway"].as_str().and_then(|gateway| gateway.split('/').next()?.parse().ok());
+        let first_host = subnet.hosts().find(|address| *address != subnet.network());
+        Some((subnet, written.or(first_host)?))
+    })
 }
 
 /// Creates a bridge network, and returns its `docker network inspect` output.

@@ -125,7 +125,7 @@ fn a_container_reaches_an_address_only_if_it_is_allowed() {
 #[ignore = "wall clock: cargo xtask test"]
 fn a_service_that_cannot_start_without_a_host_names_it() {
     let Some(project) = Project::new("a_service_that_cannot_start_without_a_host_names_it", 22) else { return };
-    let extra_hosts = [format!("staging:{}", project.gateway())];
+    let extra_hosts = ["staging:host-gateway"];
     project.write(json!({ "environment": { "NEEDED": "staging" }, "extra_hosts": extra_hosts }));
     project.run(&[], &[]).refuses(69, &["app ended with exit code 1", &blocked("staging"), &allowing("staging")]);
     assert_eq!(project.store.writes(), [""; 0]);
