@@ -51,6 +51,7 @@ pub const BACKEND: BackendKind = {
         "Docker containers, for systems of the kind `compose`; kill, pause, partition, loss, and faults on one link";
     let mut kind = BackendKind::new("compose", about, |_, _| Box::new(ComposeBackend));
     (kind.transports, kind.faults) = (&[Transport::Containers], MECHANISM_FAULTS);
+    kind.offers = Some(offers);
     kind.default_for = Some(Transport::Containers);
     kind
 };
@@ -114,6 +115,11 @@ fn report_blocked_hosts(
         Err(RunError::Unavailable(text)) => Err(RunError::Unavailable([vec![text], blocked].concat().join("\n"))),
         result => result.and(blocked.into_iter().try_for_each(|note| journal.note(note))),
     }
+}
+
+fn offers(injection: &Injection, system: &System) -> bool {
+    let project = ComposeSystem::from_deployment(&*system.deployment).and_then(|compose| compose.project.as_ref());
+    project.is_none_or(|project| unsupported(injection, system, project, &|| None).is_none())
 }
 
 /// Why a fault is unsupported in containers, if it is. `no_filter` checks packet filtering.

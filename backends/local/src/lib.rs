@@ -57,6 +57,7 @@ pub const LOOPBACK: BackendKind = {
     let about = "real processes on 127.0.0.1; links of our own systems can be broken";
     let mut kind = BackendKind::new("loopback", about, |plan, _| read(Network::Loopback, plan));
     kind.faults = FLOW_AND_MECHANISM_FAULTS;
+    kind.offers = Some(support::loopback_offers);
     kind
 };
 
@@ -75,10 +76,12 @@ pub const NAMESPACES: BackendKind = with_regions(BackendKind::new(
 ));
 
 /// The registry entry of `testbed = "auto"`.
-pub const AUTO: BackendKind =
-    with_regions(BackendKind::new("auto", "namespaces if they can be had, else loopback", |plan, _| {
-        read(Network::Auto, plan)
-    }));
+pub const AUTO: BackendKind = {
+    let about = "namespaces if they can be had, else loopback";
+    let mut kind = with_regions(BackendKind::new("auto", about, |plan, _| read(Network::Auto, plan)));
+    kind.offers = Some(support::namespaces_offer);
+    kind
+};
 
 const fn with_regions(mut kind: BackendKind) -> BackendKind {
     (kind.supports_regions, kind.faults) = (true, FLOW_AND_MECHANISM_FAULTS);

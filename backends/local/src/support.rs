@@ -3,7 +3,7 @@
 use base::NodeId;
 use fault::{ClusterView, FaultAction, Injection, Requirement};
 use runner::Unsupported;
-use sut::System;
+use sut::{Launch, System};
 use testbed::{Capability, Namespaces};
 
 /// Why a testbed with these capabilities cannot inject a fault. `bypassed`: the nodes could use
@@ -40,6 +40,23 @@ pub(crate) fn unsupported(
         ),
         false => Unsupported::new(&lack.why, &lack.way_out),
     })
+}
+
+/// Whether network namespaces can inject a fault.
+pub(crate) fn namespaces_offer(injection: &Injection, _: &System) -> bool {
+    !injection.spec().kind.needs.iter().any(|need| matches!(need, Requirement::Clock | Requirement::Disk))
+}
+
+/// The same for loopback, which can break only the links that run through its relays.
+pub(crate) fn loopback_offers(injection: &Injection, system: &System) -> bool {
+    let has_relays = matches!(system.info().launch, Launch::Processes { relayed: true, .. });
+    let is_possible = |action: &FaultAction| match action {
+        FaultAction::Link { .. } => has_relays,
+        FaultAction::Packets { .. } => false,
+        _ => true,
+    };
+    let actions = injection.actions(&ClusterView::new(system.nodes(), Some(NodeId(0))));
+    namespaces_offer(injection, system) && injection.spec().flows().is_none() && actions.iter().all(is_possible)
 }
 
 /// Whether this action needs the testbed's capability `fault`, whichever kind of fault it comes

@@ -105,6 +105,7 @@ pub const BACKEND: BackendKind = {
     });
     kind.sections = &[SECTION, test_threads::HOLD_SECTION, thread_order::SECTION];
     (kind.virtual_time, kind.supports_regions) = (true, true);
+    kind.offers = Some(|_, _| true);
     (kind.traces_programs, kind.faults) = (true, MECHANISM_FAULTS);
     (kind.transports, kind.default_for) =
         (&[Transport::Sockets, Transport::Stdio, Transport::Containers], Some(Transport::Stdio));

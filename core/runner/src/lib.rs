@@ -37,7 +37,9 @@ mod run_folder;
 mod running;
 mod test_commands;
 
-pub use self::plan::{AdminStep, FaultPolicy, OnlineCheck, PhaseSettings, RecoverySettings, RunPlan};
+pub use self::plan::{
+    AcceptedGaps, AdminStep, FaultPolicy, OnlineCheck, PhaseSettings, RecoverySettings, RunPlan, UNTESTED_FIELD,
+};
 pub use backend::fault_support::{Unsupported, leave_out};
 pub use backend::interface::{
     Backend, Cluster, EventSource, FaultEvidence, HealResult, PacketTraffic, ReplicaReader, ResolvedFault, Restartable,

@@ -21,6 +21,7 @@ use crate::extension::interface::{ExtensionSettings, HookInput};
 use crate::plan::tap::Tap;
 use crate::run_folder::folder::Folder;
 
+pub(crate) mod accepted;
 mod admin;
 pub(crate) mod budgets;
 pub(crate) mod build;
@@ -30,6 +31,7 @@ pub(crate) mod tap;
 pub(crate) mod tasks;
 pub(crate) mod test_commands;
 
+pub use accepted::{AcceptedGaps, UNTESTED_FIELD};
 pub use admin::AdminStep;
 pub use recovery::RecoverySettings;
 
@@ -44,6 +46,8 @@ pub struct RunPlan {
     pub system: System,
     /// The name of the backend that runs its nodes.
     pub testbed: &'static str,
+    /// Whether the plan has chosen that backend.
+    pub(crate) names_testbed: bool,
     /// Whether that backend runs in virtual time, so that a seed repeats exactly.
     pub virtual_time: bool,
     /// Whether that backend runs the nodes on other machines.
@@ -85,6 +89,8 @@ pub struct RunPlan {
     pub(crate) fault_catalog: FaultCatalog,
     /// For a stored run, the ids of the faults that have become optional while it ran.
     pub(crate) optional_faults: Vec<u32>,
+    /// The ids of the faults that the seed or a move has chosen, and not the user.
+    pub(crate) drawn_faults: Vec<u32>,
     /// The ids of the faults after which another node must take over.
     pub(crate) failovers: Vec<u32>,
     /// The limits that hold for all faults.
@@ -113,6 +119,8 @@ pub struct RunPlan {
     pub(crate) call_limits: Vec<call_limits::CallLimit>,
     /// The objectives that the run must meet.
     pub objectives: Vec<Objective>,
+    /// The gaps and losses with which the run may pass.
+    pub accepted: AcceptedGaps,
     /// Whether the load ends once one of them can no longer be met.
     pub(crate) stops_early: bool,
     /// The plan's text with its seed, overrides and defaults filled in. Running it repeats the run.

@@ -114,6 +114,9 @@ pub struct BackendKind {
     /// The kinds of faults that need a [mechanism](fault::FaultEffect::mechanism) and that it has
     /// one for. Plans can name them; other backends leave them out.
     pub faults: &'static [&'static FaultKind],
+    /// Whether it can inject a fault on a machine that has all it needs. A plan that names no
+    /// testbed gets the first that offers the most of its faults; `None` if it must be named.
+    pub offers: Option<fn(&fault::Injection, &sut::System) -> bool>,
     /// The kinds of nodes that it can run.
     pub transports: &'static [Transport],
     /// Systems with this transport run on it unless their plan says otherwise. Without such an
@@ -137,6 +140,7 @@ impl BackendKind {
             is_remote: false,
             supports_regions: false,
             faults: &[],
+            offers: None,
             transports,
             default_for: None,
             read,

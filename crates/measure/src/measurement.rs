@@ -71,7 +71,8 @@ impl Outcomes {
         (self.total() > 0).then(|| (self.total() - self.answered) as f64 / self.total() as f64)
     }
 
-    pub(crate) fn count(&mut self, operation: &Operation) {
+    /// Adds one operation.
+    pub fn count(&mut self, operation: &Operation) {
         match operation.completion.outcome {
             Outcome::Ok => self.ok += 1,
             Outcome::Fail => self.fail += 1,

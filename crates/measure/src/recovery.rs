@@ -48,7 +48,7 @@ pub const P99_FACTOR: f64 = 2.0;
 pub const MIN_BASELINE: Duration = Duration::from_millis(500);
 /// For this long after a heal or an outage, a new outage is the fault's. That covers a slow start, a
 /// node that disturbs the others when it rejoins, and dead connections in a pool.
-const AFTERMATH: Duration = Duration::from_secs(10);
+pub const AFTERMATH: Duration = Duration::from_secs(10);
 
 /// The time in which a fault was active.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

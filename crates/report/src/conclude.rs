@@ -8,7 +8,7 @@ impl RunResults {
     /// reasons are kept.
     ///
     /// - the verdict is the worst of the checks. It is at best `unknown` if there is no check, if a
-    ///   fault has no evidence, or if a reason was already set;
+    ///   fault has no evidence, if something was not tested, or if a reason was already set;
     /// - the exit code is 1 when the verdict is `invalid` or an objective was missed, else 2 when
     ///   the verdict or an objective is `unknown`, else 0.
     pub fn conclude(&mut self) {
@@ -17,16 +17,18 @@ impl RunResults {
             verdict = verdict.max(Verdict::Unknown);
         }
         let standing = self.objectives.iter().map(|objective| objective.standing).max().unwrap_or(ObjectiveStatus::Met);
-        self.verdict = verdict;
-        self.exit_code = match (verdict, standing) {
-            (Verdict::Invalid, _) | (_, ObjectiveStatus::Missed) => 1,
-            (Verdict::Unknown, _) | (_, ObjectiveStatus::Unknown) => 2,
-            (Verdict::Valid, ObjectiveStatus::Met) => 0,
+        let of_objectives = match standing {
+            ObjectiveStatus::Met => Verdict::Valid,
+            ObjectiveStatus::Unknown => Verdict::Unknown,
+            ObjectiveStatus::Missed => Verdict::Invalid,
         };
+        self.verdict = self.untested.verdict(verdict);
+        self.exit_code = self.verdict.max(of_objectives).exit_code();
         let mut reasons = self.reasons_of_checks();
         reasons.append(&mut self.reasons);
         reasons.extend(self.faults.iter().filter_map(Fault::finding).map(|finding| finding.title()));
         reasons.extend(self.reasons_of_objectives());
+        reasons.extend(self.untested.open().map(|entry| entry.finding().sentence()));
         self.reasons = reasons;
         self.update_implied_findings();
     }

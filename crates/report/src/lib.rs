@@ -6,6 +6,7 @@
 //!   [`to_json`](RunResults::to_json), [`to_junit`](RunResults::to_junit) for CI servers and
 //!   [`to_openmetrics`](RunResults::to_openmetrics) for Prometheus.
 //! - [`Finding`]: a failure or a reason for `unknown`, with a stable [`FindingKind`] and fields.
+//! - [`UntestedList`]: what was not tested. With the findings it decides every exit code.
 //! - [`FindingSummary`]: a failure in the user's own names, with which every output begins.
 //! - [`SequenceDiagram`]: the requests to blame for a finding, with their calls and faults.
 //! - [`junit`]: the writer of JUnit XML, which suites and audits use too.
@@ -44,6 +45,7 @@ mod summary;
 mod terminal;
 mod test_results;
 mod timeline;
+mod untested;
 
 pub use agents::{AgentLoss, AgentResults, AgentsReport, LoadPart};
 pub use check_types::AnomalyType;
@@ -76,3 +78,4 @@ pub use summary::FindingSummary;
 pub use terminal::Colour;
 pub use test_results::TestResult;
 pub use timeline::{FailureCause, RowKind, Timeline, TimelineRow};
+pub use untested::{Untested, UntestedKind, UntestedList};

@@ -11,6 +11,7 @@ use crate::growth::{NodeSeries, Trend};
 use crate::review::TaskAttempt;
 use crate::skipped::SkippedFault;
 use crate::stress::Stress;
+use crate::untested::UntestedList;
 
 /// The version of `results.json`.
 pub const FORMAT: u32 = 1;
@@ -87,6 +88,9 @@ pub struct RunResults {
     pub faults: Vec<Fault>,
     /// The faults that were skipped because they cannot be injected on this testbed.
     pub left_out: Vec<SkippedFault>,
+    /// What was asked for and not tested; absent if nothing.
+    #[serde(skip_serializing_if = "UntestedList::is_empty")]
+    pub untested: UntestedList,
     /// The ids of the optional faults that never began or had no effect; absent if none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub dropped_faults: Vec<u32>,
@@ -265,6 +269,7 @@ impl Default for RunResults {
             objectives: Vec::new(),
             faults: Vec::new(),
             left_out: Vec::new(),
+            untested: UntestedList::default(),
             dropped_faults: Vec::new(),
             cut_short: false,
             findings: Vec::new(),

@@ -12,6 +12,9 @@ use crate::results::Check;
 pub struct Review {
     /// Checks that count for the verdict.
     pub checks: Vec<Check>,
+    /// What was not tested.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub untested: Vec<crate::Untested>,
     /// Notes for the report.
     pub notes: Vec<String>,
     /// The attempts of tasks, in the order of their start.

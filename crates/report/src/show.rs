@@ -118,7 +118,8 @@ pub(crate) fn verdict(results: &RunResults) -> String {
     let count = |standing| results.objectives.iter().filter(|o| o.standing == standing).count();
     let (missed, unknown) = (count(ObjectiveStatus::Missed), count(ObjectiveStatus::Unknown));
     let plural = |count: usize| if count == 1 { "1 objective".to_string() } else { format!("{count} objectives") };
-    let without = results.without().map(|without| format!(", {without}")).unwrap_or_default();
+    let without = results.without().or_else(|| results.untested.open().next().map(|_| "not all tested".into()));
+    let without = without.map(|without| format!(", {without}")).unwrap_or_default();
     let but = match (results.verdict, missed, unknown) {
         (Verdict::Valid, 0, 0) => String::new(),
         (Verdict::Valid, 0, _) => format!(", but {} unknown", plural(unknown)),

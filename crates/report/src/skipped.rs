@@ -1,9 +1,12 @@
 //! Describes the faults of a plan that were skipped because the testbed cannot inject them. Every
 //! report mentions them.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::results::RunResults;
+use crate::untested::{Untested, UntestedKind};
 
 /// A fault of the plan that was skipped.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +27,15 @@ pub struct SkippedFault {
 /// Describes the skipped faults, in one sentence for each reason.
 pub fn describe(left_out: &[SkippedFault]) -> Vec<String> {
     by_reason(left_out, " and are left out")
+}
+
+/// One entry for each kind of fault that was left out.
+pub fn untested(left_out: &[SkippedFault]) -> impl Iterator<Item = Untested> {
+    let kinds = BTreeSet::from_iter(left_out.iter().map(|fault| &fault.kind));
+    kinds.into_iter().map(|kind| {
+        let of_kind = Vec::from_iter(left_out.iter().filter(|fault| fault.kind == *kind).cloned());
+        Untested::new(UntestedKind::LeftOutFault, kind, refusal_reasons(&of_kind).join("; "))
+    })
 }
 
 /// The reasons for refusing a run that must not skip any fault.

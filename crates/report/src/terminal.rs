@@ -6,7 +6,7 @@ use base::units::show_count;
 use crate::results::{Anomaly, ErrorCount, Gap, LatencyUs, Objective, ObjectiveStatus, RunResults, Severity, Verdict};
 use crate::show::{self, printable};
 use crate::stress::Stress;
-use crate::{Command, SequenceDiagram, skipped};
+use crate::{Command, SequenceDiagram};
 
 mod load;
 mod steps;
@@ -95,9 +95,12 @@ fn main_failure(page: &mut Page, results: &RunResults) {
 }
 
 fn reasons(page: &mut Page, results: &RunResults) {
-    let left_out = skipped::describe(&results.left_out);
     let lines = show::success(results).into_iter().chain(results.reasons.iter().cloned());
-    lines.chain(show::errors(results)).chain(left_out).for_each(|reason| page.wrapped(2, &reason));
+    lines.chain(show::errors(results)).for_each(|reason| page.wrapped(2, &reason));
+    for line in results.untested.closing_lines() {
+        // A setting must stay on one line, so that it can be copied.
+        if line.starts_with(' ') { page.line(&format!("  {}", printable(&line))) } else { page.wrapped(2, &line) }
+    }
 }
 
 fn objectives(page: &mut Page, results: &RunResults) {

@@ -1,7 +1,6 @@
 //! Takes the faults that a backend cannot inject out of a plan, before anything is started.
 //!
-//! The run is then checked as if the plan did not have them. In contrast, a fault that is injected
-//! and has no effect makes the run `unknown`.
+//! They go on the list of what was not tested, so the run cannot pass unless the plan accepts that.
 
 use std::fmt;
 
@@ -10,6 +9,7 @@ use report::SkippedFault;
 use sut::{RunError, System};
 
 use crate::plan::RunPlan;
+use crate::registry::BackendKind;
 
 /// Why a fault cannot be injected.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,7 +57,7 @@ pub fn leave_out(
         let why = report::skipped::refusal_reasons(&left_out).join("\n");
         let option = if plan.fault_policy.required { "faults.required" } else { "--strict" };
         return Err(RunError::Unavailable(format!(
-            "{why}\nnothing was started; without `{option}` the plan runs without"
+            "{why}\nnothing was started; without `{option}` the plan runs without them, and ends as `unknown`"
         )));
     }
     Ok(left_out)
@@ -76,6 +76,16 @@ impl FaultSupport {
     pub fn from_plan(plan: &RunPlan) -> FaultSupport {
         let RunPlan { mechanisms, virtual_time, has_remote_nodes, traces_programs, .. } = *plan;
         FaultSupport { system: plan.system.clone(), mechanisms, virtual_time, has_remote_nodes, traces_programs }
+    }
+
+    pub fn from_backend(backend: &BackendKind, system: &System) -> FaultSupport {
+        FaultSupport {
+            system: system.clone(),
+            mechanisms: backend.faults,
+            virtual_time: backend.virtual_time,
+            has_remote_nodes: backend.is_remote,
+            traces_programs: backend.traces_programs,
+        }
     }
 
     /// Why a fault cannot be injected, if it cannot.

@@ -6,7 +6,7 @@ use std::time::{Instant, SystemTime};
 use base::{NodeId, Time};
 use load::StageReport;
 use measure::{ClientStats, Latency};
-use report::{Finding, SkippedFault};
+use report::{Finding, Review, SkippedFault, Untested};
 use sut::RunError;
 
 use crate::backend::machine;
@@ -168,6 +168,15 @@ impl<'a> Journal<'a> {
     pub fn note(&mut self, text: String) -> Result<(), RunError> {
         self.record.notes.push(text.clone());
         self.save_record()?;
+        self.emit(Event::Note { text })
+    }
+
+    /// Records something that the plan asks for, and that this run does not test.
+    pub fn untested(&mut self, entry: Untested) -> Result<(), RunError> {
+        let text = entry.finding().sentence();
+        let mut review = Review::default();
+        review.untested.push(entry);
+        self.folder.add_review(review)?;
         self.emit(Event::Note { text })
     }
 

@@ -34,6 +34,7 @@ mod blame;
 mod bottleneck;
 mod context;
 mod cut_short;
+mod default_objectives;
 mod diagram;
 mod early_stop;
 mod fault_phases;
@@ -257,6 +258,7 @@ impl StoredRun {
         let models: Vec<_> = checked.iter().map(|it| (it.model.clone(), is_valid(&it.report.verdict))).collect();
         let inputs = ObjectiveInputs { measured: &measured, trust: &trust, lost_writes: lost.count, models: &models };
         let mut objectives = self.objectives(&steps, &inputs);
+        objectives.extend(self.unexpected_losses(check, &lost, &inputs));
         self.excuse_outside_work(&mut results, &mut objectives, &measured);
         results.diagnosis = self.diagnose(&objectives);
         results.over_time = self.over_time(&objectives);
@@ -268,7 +270,7 @@ impl StoredRun {
             findings::add_reason(&mut results, finding);
         }
         self.conclude(&mut results, evidence.checks);
-        results.reasons.extend(self.allowed_losses(check, &lost));
+        self.check_usual_errors(&mut results, &inputs);
         // Lost writes of other objects than registers are anomalies too.
         let anomalies = check.anomalies.iter().map(|anomaly| anomaly.indices.clone());
         let of_object =
@@ -372,16 +374,6 @@ impl StoredRun {
     /// Otherwise a run is stopped only by the failure of a node.
     fn was_stopped_by_checker(&self) -> bool {
         self.record.stopped_ns.is_some() && (self.plan.check.stop || self.nodes_check().verdict == Verdict::Valid)
-    }
-
-    /// A remark on lost writes that neither the model nor an objective forbids.
-    fn allowed_losses(&self, check: &check::Report, lost: &LostWrites) -> Option<String> {
-        let is_bounded = self.plan.objectives.iter().any(|it| matches!(it, measure::Objective::LostWrites(_)));
-        let title = lost.finding()?.title();
-        let is_allowed = check.verdict == check::Verdict::Valid && !is_bounded && !self.checker.is_of_logs();
-        is_allowed.then(|| {
-            format!("{title}, which the checked model allows; to fail on that, set `objectives.lost_writes = 0`")
-        })
     }
 
     /// Adds all checks other than the model checks, and derives the verdict.
@@ -696,6 +688,8 @@ impl StoredRun {
         results.elections = self.elections(&metrics);
         results.faults = self.faults.iter().map(StoredRun::fault).collect();
         (results.left_out, results.dropped_faults) = (record.left_out.clone(), self.dropped_faults.clone());
+        results.untested.extend(report::skipped::untested(&record.left_out).chain(self.review.untested.clone()));
+        results.untested.accept(&self.plan.accepted.untested);
         results.tests = self.review.tests.clone();
         results.cut_short = !record.complete;
         results.leaders = metrics.leaders.iter().map(StoredRun::leader).collect();

@@ -66,6 +66,8 @@ pub struct FaultScheduler {
     transitions: VecDeque<FaultTransition>,
     events: EventFaults,
     down_limit: DownLimit,
+    /// The ids of the faults that may hit another node if no leader is known.
+    loosely_aimed: Vec<u32>,
     /// By node, if the system has its own.
     grace_periods: Vec<Duration>,
     in_force: ActiveFaults,
@@ -140,6 +142,7 @@ impl FaultScheduler {
             transitions: early.into_iter().map(FaultTransition::beginning).collect(),
             events: EventFaults::default(),
             down_limit: DownLimit::default(),
+            loosely_aimed: Vec::new(),
             grace_periods: Vec::new(),
             in_force: ActiveFaults::default(),
             open: BTreeMap::new(),
@@ -168,9 +171,11 @@ impl FaultScheduler {
     pub fn from_plan(plan: &RunPlan) -> FaultScheduler {
         let moves = MoveSequence::from_plan(plan);
         let timed = if moves.is_some() { &[] } else { &plan.faults[..] };
+        let is_loosely_aimed = |id: &u32| plan.drawn_faults.contains(id) || plan.is_optional_fault(*id);
         FaultScheduler {
             moves,
             down_limit: DownLimit::new(plan.fault_policy.max_down),
+            loosely_aimed: plan.faults.iter().map(|fault| fault.id).filter(is_loosely_aimed).collect(),
             grace_periods: plan.system.info().grace_periods.clone(),
             has_teardown: !plan.system.fixture.teardown.is_empty(),
             hooks: plan.start_hooks(),
@@ -454,7 +459,13 @@ impl FaultScheduler {
             return Ok(());
         }
         if matches!(injection.spec().target, FaultTarget::Leader | FaultTarget::Follower) && leader.is_none() {
-            journal.note(random_target_note(&injection, cluster.expects_leader()))?;
+            let reason = random_target_note(&injection, cluster.expects_leader());
+            if self.loosely_aimed.contains(&injection.id) {
+                journal.note(reason)?;
+            } else {
+                let name = format!("{} {}", injection.spec().kind_name(), injection.spec().target);
+                journal.untested(report::Untested::new(report::UntestedKind::MissedTarget, name, reason))?;
+            }
             injection.set_target(FaultTarget::Random);
         }
         let actions = injection.actions(&fault::ClusterView::new(cluster.nodes(), leader));
@@ -765,7 +776,7 @@ fn affected_nodes(actions: &[FaultAction]) -> Vec<String> {
 /// A note on why a fault that targets the leader or a follower hits a random node.
 fn random_target_note(injection: &Injection, expects_leader: bool) -> String {
     let why = match expects_leader {
-        true => "no single node reported itself as leader",
+        true => "no single node reported itself as leader; check `system.leader`",
         false => "assize cannot see who leads this system (for `kind = \"command\"`, set `system.leader`)",
     };
     format!("fault #{} hits a random node instead of the {}: {why}", injection.id, injection.spec().target)

@@ -19,6 +19,7 @@ use self::reference::{CHECK, PHASES};
 use crate::extension::fault_settings::{FaultCatalog, check_faults};
 use crate::extension::hook::RunHooks;
 use crate::extension::interface::{AnySettings, Extension, ExtensionInput, ExtensionSettings, TextKind};
+use crate::plan::accepted::{AcceptedGaps, LossLimit};
 use crate::plan::call_limits::{self, CallLimit};
 use crate::plan::tasks::TaskSettings;
 use crate::plan::{
@@ -44,6 +45,7 @@ mod padding;
 mod paths;
 mod reference;
 mod stored_data;
+mod testbed_choice;
 mod workload_override;
 
 pub use agent::PortablePlan;
@@ -116,7 +118,9 @@ impl Registry {
             }
             files::attach(document, name)
         };
-        let plan = self.read_with(source, &attach, read_extension).map_err(Redact::redacted)?;
+        let read = |source: &PlanSource<'_>| self.read_with(source, &attach, read_extension);
+        let plan = read(source).map_err(Redact::redacted)?;
+        let plan = testbed_choice::improve(self, plan, source, &read);
         if secrets::has_placeholder(&plan.settings, &["env"]) {
             // The run is checked by its stored plan, in which variables have no values.
             self.read_stored_plan(&plan.effective)?;
@@ -341,6 +345,9 @@ impl Registry {
                 .injections;
         let fault::MoveSchedule { moves, injections, .. } =
             fault::MoveSchedule::from_plan(&self.fault_kinds(), &section, seed.derive("faults"), length, topology);
+        let written = Vec::from_iter(section.tables("at").iter().map(|entry| entry.get("at").unwrap_or_default()));
+        let drawn = faults.iter().filter(|fault| !written.contains(&fault.at)).chain(&injections);
+        let drawn = Vec::from_iter(drawn.map(|fault| fault.id));
         faults.extend(injections);
         if !moves.is_empty() {
             check_moves(root, backend.simulates_nodes || load.agents.is_some());
@@ -359,7 +366,7 @@ impl Registry {
             let message = "faults and admin operations come at fixed times, and this load has no fixed length";
             root.error("load", message, "take `count` and `iterations` out, and set `phases.load`");
         }
-        ScheduleSections { faults, moves, catalog, failovers, regions, admin }
+        ScheduleSections { faults, drawn, moves, catalog, failovers, regions, admin }
     }
 
     fn read_extensions(
@@ -426,6 +433,7 @@ impl PlanSections {
             name: self.name,
             seed,
             testbed: backend.name,
+            names_testbed: root.keys().contains(&"testbed"),
             virtual_time: backend.virtual_time,
             has_remote_nodes: backend.is_remote,
             traces_programs: backend.traces_programs,
@@ -446,6 +454,7 @@ impl PlanSections {
             agents: load.agents,
             fault_catalog: schedule.catalog,
             optional_faults: Vec::new(),
+            drawn_faults: schedule.drawn,
             failovers: schedule.failovers,
             faults: schedule.faults,
             moves: schedule.moves,
@@ -463,6 +472,7 @@ impl PlanSections {
             tasks: checks.tasks,
             check,
             objectives: checks.objectives,
+            accepted: checks.accepted,
             stops_early: checks.stops_early,
             effective: String::new(),
             settings: EffectivePlan::default(),
@@ -589,6 +599,7 @@ fn read_workload(root: &Table<'_>, seed: Seed, backend: &BackendKind) -> Option<
 /// `[faults]`, `[regions]` and `[admin]`.
 struct ScheduleSections {
     faults: Vec<Injection>,
+    drawn: Vec<u32>,
     moves: Vec<fault::FaultMove>,
     catalog: FaultCatalog,
     failovers: Vec<u32>,
@@ -602,6 +613,7 @@ struct CheckSections {
     tasks: Option<TaskSettings>,
     online: OnlineCheck,
     objectives: Vec<Objective>,
+    accepted: AcceptedGaps,
     stops_early: bool,
     oracles: OracleSettings,
     shows_logs: bool,
@@ -613,6 +625,7 @@ impl CheckSections {
     fn read(root: &Table<'_>, system: Option<&System>, load: &LoadSections, backend: &BackendKind) -> Self {
         let start_timeout = system.map(|system| system.info().start_timeout);
         let steps = load.workload.as_ref().map(|(_, generator)| generator.steps()).unwrap_or_default();
+        let losses = root.table("objectives").filter(|_| load.is_sent).and_then(|table| table.get("lost_writes"));
         CheckSections {
             recovery: RecoverySettings::from_plan(root, start_timeout.unwrap_or_default()),
             tasks: TaskSettings::from_plan(root),
@@ -622,6 +635,7 @@ impl CheckSections {
             } else {
                 Vec::new()
             },
+            accepted: AcceptedGaps::from_plan(root, losses),
             stops_early: root.table("objectives").and_then(|table| table.get("stop_early")).unwrap_or(false),
             oracles: oracles::read(&root.section("check"), system, backend),
             shows_logs: root.table("report").and_then(|report| report.get("logs")).unwrap_or(true),
@@ -855,7 +869,9 @@ fn objectives(table: &Table<'_>, chosen: Option<&ChosenWorkload>) -> Vec<Objecti
         }
         all.push(Objective::Model(model));
     }
-    all.extend(table.get("lost_writes").map(Objective::LostWrites));
+    if let Some(LossLimit::AtMost(count)) = table.get("lost_writes") {
+        all.push(Objective::LostWrites(count));
+    }
     let latencies = workload::percentiles::latency_limits(table);
     all.extend(latencies.into_iter().map(|(quantile, limit)| Objective::Latency(quantile, limit)));
     all.extend(table.get::<Rate>("rate").map(|rate| Objective::Rate(rate.0)));

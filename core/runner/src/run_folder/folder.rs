@@ -126,6 +126,7 @@ impl Folder {
         }
         let mut review: Review = self.read_json(Review::FILE).unwrap_or_default();
         review.checks.extend(added.checks);
+        review.untested.extend(added.untested);
         review.notes.extend(added.notes);
         review.tasks.extend(added.tasks);
         review.tables.extend(added.tables);

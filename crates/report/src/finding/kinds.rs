@@ -390,6 +390,12 @@ finding_kinds! {
 
     // Faults, load and objectives.
 
+    /// Something that the plan asks for was [not tested](reports.md#what-was-not-tested), and
+    /// `untested` does not accept that.
+    NotTested = "not-tested", Undecided {
+        fields: [what, why],
+        title: ["`{what}` was not tested"],
+    }
     /// A fault left no evidence that it took effect.
     UnprovenFault = "unproven-fault", Undecided {
         fields: [id, fault, target],

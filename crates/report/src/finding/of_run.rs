@@ -2,9 +2,10 @@
 //! objectives imply. So nothing keeps a run from passing without a finding that says why.
 
 use super::{Finding, FindingKind};
-use crate::{Check, Fault, Objective, ObjectiveStatus, RunResults, Verdict, checks};
+use crate::{Check, Fault, Objective, ObjectiveStatus, RunResults, Untested, Verdict, checks};
 
-const IMPLIED_KINDS: [FindingKind; 7] = [
+const IMPLIED_KINDS: [FindingKind; 8] = [
+    FindingKind::NotTested,
     FindingKind::ModelViolated,
     FindingKind::CheckFailed,
     FindingKind::CheckUndecided,
@@ -42,7 +43,13 @@ impl RunResults {
         let of_faults = self.faults.iter().filter_map(Fault::finding);
         let of_objectives = self.objectives_without_checks().filter_map(Objective::finding);
         let is_known = |new: &Finding| known.iter().any(|it| it.kind == new.kind && it.sentence() == new.sentence());
-        of_checks.chain(of_faults).chain(of_objectives).filter(|finding| !is_known(finding)).collect()
+        let of_untested = self.untested.open().map(Untested::finding);
+        of_checks
+            .chain(of_faults)
+            .chain(of_objectives)
+            .chain(of_untested)
+            .filter(|finding| !is_known(finding))
+            .collect()
     }
 }
 

@@ -21,8 +21,8 @@ mod timeline;
 use draw::{Markup, html, markup};
 
 use crate::results::{RunResults, Verdict};
+use crate::show;
 use crate::show::capitalize;
-use crate::{show, skipped};
 pub(crate) use sections::status_mark;
 pub use timeline::without_log_lines;
 
@@ -125,7 +125,7 @@ fn header(results: &RunResults) -> Markup {
 fn verdict_header(results: &RunResults) -> Markup {
     // The warning about a late load generator has a box of its own.
     let reasons = results.reasons.iter().filter(|reason| !show::is_lateness_warning(results, reason)).cloned();
-    let remarks = show::errors(results).into_iter().chain(skipped::describe(&results.left_out));
+    let remarks = show::errors(results).into_iter().chain(results.untested.closing_lines());
     let mut lines = show::success(results).into_iter().chain(reasons).chain(remarks);
     let lead = lines
         .next()

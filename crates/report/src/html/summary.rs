@@ -3,7 +3,7 @@
 use draw::{Markup, html, markup};
 
 use super::{capitalize, figures, problems, sequence};
-use crate::{Finding, RunResults, show, skipped};
+use crate::{Finding, RunResults, show};
 
 /// The header, and below it the verdict with all its reasons. `None` if no failure has a summary.
 pub(super) fn header(results: &RunResults) -> Option<Markup> {
@@ -36,7 +36,7 @@ impl Finding {
 fn verdict(results: &RunResults) -> Markup {
     let mut lines = results.reasons.clone();
     lines.extend(show::errors(results));
-    lines.extend(skipped::describe(&results.left_out));
+    lines.extend(results.untested.closing_lines());
     let headline = html::paragraph("lead", &capitalize(&show::verdict(results)));
     html::section("verdict", "Verdict", headline + html::list("reasons", html::items(&lines)))
 }

@@ -50,7 +50,7 @@ pub(super) const SECTIONS: &[Section] = &[
         fields: &[
             field("model", "a consistency model", "`\"linearizable\"`", "what the history must satisfy"),
             field("other_models", "list of models", "none", "further models that it must satisfy"),
-            field("lost_writes", "number", "none", "at most this many acknowledged writes are lost"),
+            field("lost_writes", "number, or `any`", "`0`", "at most this many acknowledged writes are lost"),
             field("p50", "duration", "none", "at most this median latency"),
             field("p90", "duration", "none", "at most this 90th percentile"),
             field("p95", "duration", "none", "at most this 95th percentile"),
@@ -62,7 +62,12 @@ pub(super) const SECTIONS: &[Section] = &[
                 "at most this 99.9th percentile; any other works too: `p75`, `p99.99`, `p100`",
             ),
             field("rate", "rate", "none", "at least this many `ok` per second"),
-            field("error_share", "share", "none", "at most this share of operations without an answer"),
+            field(
+                "error_share",
+                "share",
+                "1 % [outside faults](reports.md#losses-and-errors)",
+                "at most this share of operations without an answer",
+            ),
             field(
                 "calls",
                 "a whole number, or a table of them",

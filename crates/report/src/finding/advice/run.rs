@@ -251,6 +251,11 @@ pub(super) const ADVICE: &[Advice] = &[
         next: "Check its target, and let it last longer. If it need not meet anything, give it `optional = true`.",
     },
     Advice {
+        kinds: &[NotTested],
+        causes: "This machine, the testbed or the time that was given did not allow it.",
+        next: "Change what the finding names. If the test may pass without it, add it to `untested` in the plan.",
+    },
+    Advice {
         kinds: &[UntestedFault],
         causes: "The fault fell between two requests, or after the last one.",
         next: "Move the fault into the load, let it last longer, or raise `load.rate`.",

@@ -1,0 +1,102 @@
+//! The objectives that hold unless the plan has its own: no acknowledged write is lost, and at most
+//! 1 % of the operations fail outside faults. A report shows them only if they are missed.
+
+use std::time::Duration;
+
+use base::Time;
+use history::{ErrorKind, Operation};
+use measure::{Measurement, Objective, ObjectiveInputs, ObjectiveStatus, Outcomes, Span};
+use report::RunResults;
+
+use super::StoredRun;
+use super::lost_writes::LostWrites;
+use super::outside_work::EvaluatedObjective;
+
+const MAX_ERROR_SHARE: f64 = 0.01;
+
+impl StoredRun {
+    /// The missed objective for losses that the model allows, and that the plan does not mention.
+    pub(super) fn unexpected_losses(
+        &self,
+        check: &check::Report,
+        lost: &LostWrites,
+        inputs: &ObjectiveInputs<'_>,
+    ) -> Option<EvaluatedObjective> {
+        let is_bounded = self.plan.objectives.iter().any(|it| matches!(it, Objective::LostWrites(_)));
+        // Logs and tasks have checks of their own for losses.
+        let fails_anyway =
+            check.verdict == check::Verdict::Invalid || self.checker.is_of_logs() || lost.lost_tasks.is_some();
+        if is_bounded || self.plan.accepted.any_losses || fails_anyway || lost.finding().is_none() {
+            return None;
+        }
+        let objective = Objective::LostWrites(0);
+        let mut result = objective.evaluate(inputs);
+        result.reason = "to allow losses, set `objectives.lost_writes` to a number or to `\"any\"`".into();
+        Some(EvaluatedObjective { objective, step: None, result })
+    }
+
+    /// Keeps a run with too many errors from passing. It has no say in a run that does not pass
+    /// anyway, whose errors are usually a consequence of what is wrong.
+    pub(super) fn check_usual_errors(&self, results: &mut RunResults, inputs: &ObjectiveInputs<'_>) {
+        let is_bounded = self.plan.objectives.iter().any(|it| matches!(it, Objective::ErrorShare(_)));
+        // A script provokes errors on purpose, and judges them itself.
+        if results.exit_code != 0 || is_bounded || self.plan.system.driver_properties().has_script {
+            return;
+        }
+        let measured = Measurement { outcomes: self.undisturbed_outcomes(inputs.measured), ..inputs.measured.clone() };
+        let objective = Objective::ErrorShare(MAX_ERROR_SHARE);
+        let mut result = objective.evaluate(&ObjectiveInputs { measured: &measured, ..inputs.clone() });
+        if result.standing != ObjectiveStatus::Missed {
+            return;
+        }
+        let percent = (inputs.measured.outcomes.error_share().unwrap_or(1.0) * 100.0).ceil();
+        let when = if self.faults.is_empty() { "without any fault" } else { "outside the faults and their recovery" };
+        result.reason =
+            format!("{when}; to allow the errors of this run, set `objectives.error_share = \"{percent}%\"`");
+        let mut missed = [EvaluatedObjective { objective, step: None, result }];
+        self.excuse_outside_work(results, &mut missed, inputs.measured);
+        results.objectives.extend(missed.map(|evaluated| evaluated.result.into()));
+        results.reasons.clear();
+        results.conclude();
+    }
+
+    /// Of the operations that were sent, and that no fault or admin operation may have affected.
+    fn undisturbed_outcomes(&self, measured: &Measurement) -> Outcomes {
+        let mut disturbed = self.disturbed_spans(measured);
+        disturbed.sort_by_key(|span| span.start);
+        // With the latest end so far, one search decides about each operation.
+        let mut latest_end = Time::ZERO;
+        for span in &mut disturbed {
+            latest_end = latest_end.max(span.end);
+            span.end = latest_end;
+        }
+        let is_disturbed = |operation: &Operation| {
+            let begun = disturbed.partition_point(|span| span.start <= operation.due);
+            disturbed[..begun].last().is_some_and(|span| operation.due < span.end)
+        };
+        let mut outcomes = Outcomes::default();
+        for operation in self.due_in(self.span()) {
+            if operation.completion.error != ErrorKind::NeverSent && !is_disturbed(&operation) {
+                outcomes.count(&operation);
+            }
+        }
+        outcomes
+    }
+
+    /// An operation that is in flight when a fault begins may fail too.
+    fn disturbed_spans(&self, measured: &Measurement) -> Vec<Span> {
+        let in_flight = self.plan.client.timeout.as_nanos() as u64;
+        let span = |start: u64, end: Time| Span { start: Time(start.saturating_sub(in_flight)), end };
+        let after = |end: u64, aftermath: Duration| Time(end.saturating_add(aftermath.as_nanos() as u64));
+        let aftermath = measure::recovery::AFTERMATH.max(self.plan.system.info().settle);
+        let mut spans = Vec::from_iter(self.faults.iter().map(|it| span(it.start_ns, after(it.end_ns, aftermath))));
+        for recovery in &measured.recoveries {
+            let recovered = recovery.recovered.time().map_or(Time::MAX, |time| recovery.start + time);
+            spans.push(span(recovery.start.nanos(), recovered));
+        }
+        for operation in &self.admin {
+            spans.push(span(operation.sent_ns, after(operation.done_ns.unwrap_or(u64::MAX), aftermath)));
+        }
+        spans
+    }
+}
