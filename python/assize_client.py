@@ -11,6 +11,7 @@ import argparse
 import contextlib
 import gc
 import json
+import os
 import signal
 import sys
 import time
@@ -232,6 +233,8 @@ def _parse_arguments() -> tuple[Settings, bool]:
     parser.add_argument("--option", action="append", default=[], metavar="NAME=VALUE")
     parser.add_argument("--setup", action="store_true")
     arguments = parser.parse_args()
+    # Options with secrets come in the environment, since other users can read a command line.
+    secret_options = [value for name, value in os.environ.items() if name.startswith("ASSIZE_OPTION_")]
     host, _, port = arguments.address.rpartition(":")
     settings = Settings(
         host=host.strip("[]"),
@@ -240,6 +243,6 @@ def _parse_arguments() -> tuple[Settings, bool]:
         process=arguments.process,
         prefix=arguments.prefix,
         timeout=arguments.timeout * _OPERATION_SHARE,
-        options=dict(option.split("=", 1) for option in arguments.option),
+        options=dict(option.split("=", 1) for option in arguments.option + secret_options),
     )
     return settings, arguments.setup

@@ -137,6 +137,12 @@ public final class Client {
                     default -> {}
                 }
             }
+            // Options with secrets come in the environment, since other users can read a command line.
+            System.getenv().forEach((variable, option) -> {
+                if (variable.startsWith("ASSIZE_OPTION_")) {
+                    addOption(option.split("=", 2));
+                }
+            });
         }
 
         private void addOption(String[] pair) {

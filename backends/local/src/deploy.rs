@@ -67,7 +67,7 @@ impl DeployedSystem {
         if plan.system.driver.properties().needs_closed_nodes {
             testbed.nodes().hide_sockets();
         }
-        let user = other_user(&plan.system, folder)?;
+        let user = crate::node_users::admit(plan, folder)?;
         if let Some(user) = &user {
             testbed.nodes().run_as(user.clone());
         } else if let Some(name) = &plan.system.info().user {
@@ -230,27 +230,6 @@ impl PreparedTestbed {
             RunError::Unavailable(text) => RunError::Unavailable([&self.notes[..], &[text]].concat().join("\n")),
             other => other,
         })
-    }
-}
-
-/// The user that nodes run as, if the plan names one and assize runs as root.
-///
-/// # Errors
-/// If that user cannot reach the run folder.
-fn other_user(system: &System, folder: &Folder) -> Result<Option<User>, RunError> {
-    let Some(user) = system.info().user.as_deref().filter(|_| testbed::is_root()).and_then(User::find) else {
-        return Ok(None);
-    };
-    let barrier = user
-        .barred_by(folder.path())
-        .map_err(|error| RunError::Unavailable(format!("nothing can be started as `{}`: {error}", user.name())))?;
-    match barrier {
-        None => Ok(Some(user)),
-        Some(barrier) => Err(RunError::Unavailable(format!(
-            "`{}` (`system.user`) may not enter `{}`, in which its data would be; choose another place: `--runs /var/tmp/runs`",
-            user.name(),
-            barrier.display()
-        ))),
     }
 }
 

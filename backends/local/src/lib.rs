@@ -25,6 +25,7 @@ mod deploy;
 mod dns;
 mod launcher;
 mod load_agents;
+mod node_users;
 mod nodes;
 mod pending_heals;
 mod processes;

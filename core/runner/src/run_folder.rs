@@ -1,6 +1,6 @@
 //! The run folder, and the formats of its files.
 //!
-//! - [`folder`]: creates, reads and writes it; [`prune`] removes old ones.
+//! - [`folder`]: creates, reads and writes it; [`prune`] removes old ones; [`privacy`] closes it to other users.
 //! - [`record`], [`end_record`], [`event`], [`commit`], [`origin`]: what a run writes about itself.
 //! - [`fault_facts`], [`error_response`]: the data behind the words about faults and errors.
 //! - [`output_line`], [`assertion_files`], [`node_text`]: what the nodes write.

@@ -38,6 +38,7 @@ pub fn run_shell(
     let mut output = File::from(memfd_create("output", MemfdFlags::CLOEXEC)?);
     let mut shell = Command::new("/bin/sh");
     shell.args(["-c", line]).stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output.try_clone()?);
+    shell.envs(plan::secret::credentials_in(line));
     let (mut child, began) = (configure(&mut shell).spawn()?, Instant::now());
     while child.try_wait()?.is_none() && began.elapsed() < limit && !must_stop() {
         std::thread::sleep(Duration::from_millis(2));

@@ -161,7 +161,8 @@ impl System {
         let (system, site, folder) = (self.clone(), site.clone(), site.folder.join("clients"));
         Some(Box::new(move |process, node| {
             let mut program = Command::new("/bin/sh");
-            program.arg("-c").args(system.programs().command(process, node, &system.servers(&site)));
+            let command = system.programs().command(process, node, &system.servers(&site)).unwrap_or_default();
+            program.arg("-c").arg(&command).envs(plan::secret::credentials_in(&command));
             let log = folder.join(format!("p{process}-{node}.log"));
             let log = std::fs::create_dir_all(&folder)
                 .and_then(|()| std::fs::OpenOptions::new().create(true).append(true).open(log));

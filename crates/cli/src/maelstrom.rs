@@ -35,7 +35,7 @@ fn test(options: &MaelstromOptions) -> CliResult {
     }
     // The plan goes to a file, because a seed search starts other processes and users repeat runs.
     let file = options.runs.join(format!("maelstrom-{}.toml", options.workload));
-    let written = std::fs::create_dir_all(&options.runs).and_then(|()| std::fs::write(&file, &text));
+    let written = runner::folder::create_runs_folder(&options.runs).and_then(|()| std::fs::write(&file, &text));
     written.map_err(|error| unwritable(&file, error))?;
     let times = options.times.filter(|times| *times != 1);
     let options = RunOptions {

@@ -61,6 +61,7 @@ mod replay;
 mod run;
 mod runs;
 mod schema;
+mod secret_options;
 mod serve;
 mod sim;
 mod status_line;
@@ -80,6 +81,9 @@ use exit::{CliError, CliResult, Exit, exit_of, failed};
 
 fn main() -> ExitCode {
     base::release::set_commit(option_env!("ASSIZE_COMMIT"));
+    if let Err(error) = secret_options::restart_without_secrets() {
+        return Exit::Unavailable.error(format!("assize cannot start itself: {error}")).print().into();
+    }
     let arguments = match options::parse(std::env::args_os().collect()) {
         Ok((arguments, warnings)) => {
             warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));

@@ -61,7 +61,9 @@ pub fn command(options: &ReplayOptions) -> CliResult {
     set.extend(options.core.then(|| ("virtual.core_files".into(), "true".into())));
     let plan =
         run::read_plan(&PlanSource { name: &name, text: &text, set: &set, seed: None }).map_err(RunError::Plan)?;
-    let (stop, runs, mut line) = (stop_on_signals()?, options.runs.join("replay"), StatusLine::new());
+    let stop = stop_on_signals()?;
+    let runs = create_replays_folder(options)?;
+    let mut line = StatusLine::new();
     let outcome = run::execute(RunRequest::new(plan, &runs, &stop), &mut |event| {
         if let Event::Tick(tick) = event {
             line.show(|| format!("replaying: {:.1} s", tick.at));
@@ -97,10 +99,14 @@ pub fn command(options: &ReplayOptions) -> CliResult {
     Ok(exit)
 }
 
+fn create_replays_folder(options: &ReplayOptions) -> Result<PathBuf, RunError> {
+    Ok(runner::folder::create_runs_subfolder(&options.runs, "replay")?)
+}
+
 fn find_cause(run: &Folder, options: &ReplayOptions) -> CliResult {
     let (stop, mut line) = (stop_on_signals()?, StatusLine::new());
     line.show(|| "repeating the run".into());
-    let found = explore::find_cause(run, &options.runs.join("replay"), options.time, &stop, &mut |cause| {
+    let found = explore::find_cause(run, &create_replays_folder(options)?, options.time, &stop, &mut |cause| {
         let (from, to) = cause.jump.unwrap_or_default();
         line.show(|| format!("{} moments tried; it is between {from:.3} s and {to:.3} s", cause.samples.len() - 1));
     });

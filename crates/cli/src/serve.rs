@@ -1,5 +1,8 @@
 //! `assize serve`: serves the site of a runs folder, or writes it as files.
 
+use std::fs::File;
+use std::io::Write as _;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -9,7 +12,8 @@ use crate::exit::{CliResult, Exit};
 use crate::status_line::StatusLine;
 
 pub const HELP: &str = "\
-The site is read-only, and listens on 127.0.0.1. From another machine, use a tunnel: ssh -L 8080:localhost:8080 HOST.
+The site is read-only, listens on 127.0.0.1, and answers only at the secret URL that it prints. From another machine, \
+use a tunnel: ssh -L 8080:localhost:8080 HOST.
 
 Examples:
   assize serve --open
@@ -61,13 +65,25 @@ pub fn listen(runs: &Path, port: u16, open: bool) -> CliResult {
     let failed =
         |error: std::io::Error| Exit::Unavailable.error(format!("port {port}: {error}; choose another with `--port`"));
     let server = SiteServer::bind(folder, index, port).map_err(failed)?;
-    let url = format!("http://{}/", server.address().map_err(failed)?);
+    let url = server.url().map_err(failed)?;
     println!("serving `{}` at {url}", runs.display());
     if open {
-        // A browser that was not running yet keeps `xdg-open` from returning.
-        base::thread::spawn(move || crate::open_in_browser(Path::new(&url)));
+        match write_redirect(runs, &url) {
+            // A browser that was not running yet keeps `xdg-open` from returning.
+            Ok(page) => drop(base::thread::spawn(move || crate::open_in_browser(&page))),
+            Err(error) => eprintln!("no browser could be opened ({error}); open the URL by hand"),
+        }
     }
     match server.run().map_err(|error| Exit::Unavailable.error(error))? {}
+}
+
+/// Writes a private page that leads to the site. Other users could read the URL on a browser's command line.
+fn write_redirect(runs: &Path, url: &str) -> std::io::Result<PathBuf> {
+    let page = std::path::absolute(runs.join("assize-serve.html"))?;
+    let _ = std::fs::remove_file(&page);
+    let mut file = File::options().write(true).create_new(true).mode(0o600).open(&page)?;
+    writeln!(file, r#"<!DOCTYPE html><meta http-equiv="refresh" content="0; url={url}"><a href="{url}">assize</a>"#)?;
+    Ok(page)
 }
 
 /// The site may be opened before the first run.
@@ -75,7 +91,7 @@ fn create_if_missing(runs: &Path) -> CliResult<()> {
     if runs.exists() {
         return Ok(());
     }
-    std::fs::create_dir_all(runs).map_err(|error| Exit::NoInput.error(base::io_error::at(runs, error)))?;
+    runner::folder::create_runs_folder(runs).map_err(|error| Exit::NoInput.error(error))?;
     eprintln!("note: there are no runs yet, so the folder `{}` was created", runs.display());
     Ok(())
 }

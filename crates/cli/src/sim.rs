@@ -14,7 +14,7 @@ use reference_system::ObjectWorkload;
 use reference_system::ReferenceProtocol;
 use registry::PROTOCOLS;
 use run::Stop;
-use runner::folder::shell_word;
+use runner::folder::{create_private_folder, create_runs_folder, shell_word};
 use simulated_backend::search::{SearchResult, SimulationSearch};
 
 use crate::exit::{CliResult, Exit, stop_on_signals, unwritable, usage, write_file};
@@ -123,11 +123,19 @@ impl OutputFiles {
         }
         let chosen = options.workload.iter().chain(&options.bug).map(|name| format!("-{name}")).collect::<String>();
         let folder = Path::new("runs").join(format!("sim-{}{chosen}-{}", info.name, options.seed));
-        set_aside(&folder)
-            .and_then(|()| std::fs::create_dir_all(&folder))
-            .map_err(|error| unwritable(&folder, error))?;
+        set_aside(&folder).map_err(|error| unwritable(&folder, error))?;
+        create_output_folder(&folder)?;
         Ok(OutputFiles { case: folder.join("case.json"), page: folder.join("report.html") })
     }
+}
+
+/// Creates a folder in `runs`, unless an earlier search has left it.
+fn create_output_folder(folder: &Path) -> CliResult<()> {
+    if folder.is_dir() {
+        return Ok(());
+    }
+    let created = create_runs_folder(Path::new("runs")).and_then(|()| create_private_folder(folder));
+    created.map_err(|error| unwritable(folder, error))
 }
 
 /// Renames the folder if it holds a counterexample, which this search would overwrite.

@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use base::NodeId;
 use history::{Answer, Datum, ErrorKind, Function, Outcome};
-use plan::secret::{is_secret_name, redact};
+use plan::secret::{is_secret_name, redact, redact_response, register_fields};
 use run::{Event, PlanSource, RunError, RunRequest};
-use runner::folder::shell_word;
-use runner::folder::{log_tail, short_path};
+use runner::folder::{create_runs_subfolder, log_tail, shell_word, short_path};
 use runner::trial::{Exchange, Transfer, Trial};
 use workload::custom;
 use workload::scenario::POLL_PENDING;
@@ -34,8 +33,11 @@ pub fn command(plan: &str, set: &[Setting], runs: &Path) -> CliResult {
     let agreement = if parsed.workload.is_custom() { " as the script says" } else { "" };
     let warnings = parsed.warnings.clone();
     let has_tests = parsed.settings.has("tests");
-    let (stop, runs) = (stop_on_signals()?, runs.join("try"));
+    let stop = stop_on_signals()?;
+    let runs = create_runs_subfolder(runs, "try").map_err(RunError::from)?;
     let trial = runner::trial::execute(&run::REGISTRY, RunRequest::new(parsed, &runs, &stop), &mut show_event)?;
+    let responses = trial.exchanges.iter().flat_map(|exchange| &exchange.transfers).filter(|it| !it.is_request);
+    responses.for_each(|response| register_fields(&String::from_utf8_lossy(&response.bytes)));
     trial.exchanges.iter().for_each(|exchange| show_exchange(exchange, &servers));
     if let Some(Ok(lines)) = &trial.script {
         println!("\n{}", Vec::from_iter(lines.iter().map(|line| printable(line))).join("\n"));
@@ -180,8 +182,9 @@ fn describe(answer: &Answer) -> String {
 fn show_transfer(transfer: &Transfer, server: &str, max_lines: usize) {
     let arrow = if transfer.is_request { '>' } else { '<' };
     let chunks = transfer.bytes.utf8_chunks();
-    let text =
-        redact(&chunks.map(|chunk| format!("{}{}", chunk.valid(), chunk.invalid().escape_ascii())).collect::<String>());
+    let text = redact_response(
+        &chunks.map(|chunk| format!("{}{}", chunk.valid(), chunk.invalid().escape_ascii())).collect::<String>(),
+    );
     let lines: Vec<&str> = text.lines().collect();
     let head = lines.iter().position(|line| line.is_empty()).unwrap_or(lines.len());
     let is_compressed = lines[..head].iter().any(|line| line.to_ascii_lowercase().starts_with("content-encoding:"));

@@ -125,6 +125,13 @@ impl Document {
         })
     }
 
+    /// The value of `--set key=value`; `None` if it is malformed.
+    pub(crate) fn parse_override(key: &str, value: &str) -> Option<Item> {
+        let mut document = Document::default();
+        let source = document.add_source("--set", &format!("{key}={value}"));
+        document.override_item(Span { source, start: 0, end: key.len() }, value).ok()
+    }
+
     /// Removes the setting or section at a dotted path, as for [`set`](Document::set). A missing
     /// path is ignored.
     pub fn remove(&mut self, path: &str) {

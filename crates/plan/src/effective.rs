@@ -186,7 +186,7 @@ fn as_rows(list: &Item) -> String {
     format!("[\n{}]", String::from_iter(items.iter().map(|item| format!("  {},\n", inline(item)))))
 }
 
-fn inline(item: &Item) -> String {
+pub(crate) fn inline(item: &Item) -> String {
     match &item.value {
         Value::Boolean(value) => value.to_string(),
         Value::Integer { written, .. } | Value::Float { written, .. } | Value::Datetime(written) => written.clone(),

@@ -1,10 +1,9 @@
-//! Expands `{env.NAME}` in a plan from environment variables, and replaces literal credentials by
-//! such placeholders. The values are never part of the stored plan.
+//! Expands `{env.NAME}` in a plan from environment variables. The values are never part of the stored plan.
 
 use crate::cascade::{ErrorSubject, is_within};
+use crate::credentials::edit_values;
 use crate::diagnostic::Severity;
 use crate::document::{Document, element, join};
-use crate::secret::{REDACTED, Secrets, is_secret_name};
 use crate::template::{DoubledBraces, Template, variables};
 use crate::tree::{Item, TableNode, Value};
 use std::collections::BTreeMap;
@@ -47,7 +46,11 @@ impl Environment {
             return None;
         }
         let mut item = item.clone();
-        edit_texts(&mut item, "", &mut |_, text| *text = self.expand(text, crate::escape::Escape::None));
+        edit_values(&mut item, path, &mut |_, value| {
+            if let Value::Text(text) = value {
+                *text = self.expand(text, crate::escape::Escape::None);
+            }
+        });
         Some(item)
     }
 }
@@ -83,85 +86,6 @@ impl Document {
         }
         self.environment = environment;
     }
-
-    /// Replaces credentials that are written out in `headers`, `basic_auth` or a client's `password` and keys by
-    /// placeholders, so that the [effective](Document::effective) plan can be stored:
-    /// `Authorization: Bearer abc` becomes `Authorization: Bearer {env.ASSIZE_AUTHORIZATION}`. Call
-    /// it when all sections are read.
-    pub fn hide_credentials(&mut self) {
-        let secrets = self.secrets.get_mut();
-        for entry in &mut self.root.entries {
-            edit_texts(&mut entry.item, &entry.key, &mut |key, text| {
-                if key == "headers" {
-                    hide_header(text, secrets);
-                } else if matches!(
-                    (entry.key.as_str(), key),
-                    ("client", "password" | "secret_key" | "session_token") | ("api", "password" | "token")
-                ) && !text.contains("{init.")
-                    && !text.is_empty()
-                    && variables(text).next().is_none()
-                {
-                    *text = variable_for(key, text, secrets);
-                }
-            });
-        }
-        let mut secrets = self.secrets.take();
-        self.edit_strings(&mut |setting, _, text| {
-            if setting.ends_with(".basic_auth.password") {
-                *text = hide("password", text, &mut secrets);
-            }
-        });
-        self.secrets.replace(secrets);
-    }
-
-    /// Removes and returns the secrets found so far.
-    pub fn take_secrets(&mut self) -> Secrets {
-        self.secrets.take()
-    }
-}
-
-fn hide_header(line: &mut String, secrets: &mut Secrets) {
-    let Some((name, value)) = line.split_once([':', ' ']).filter(|(name, _)| is_secret_name(name)) else { return };
-    let (name, value) = (name.trim(), value.trim());
-    let hidden = if name.eq_ignore_ascii_case("cookie") {
-        let pairs = value.split(';').map(str::trim).filter(|pair| !pair.is_empty());
-        let pairs = pairs.map(|pair| match pair.split_once('=') {
-            Some((cookie, value)) => format!("{cookie}={}", hide(&format!("cookie_{cookie}"), value, secrets)),
-            None => hide(name, pair, secrets),
-        });
-        pairs.collect::<Vec<_>>().join("; ")
-    } else {
-        match value.split_once(' ').filter(|_| name.to_ascii_lowercase().ends_with("authorization")) {
-            Some((scheme, credential)) => format!("{scheme} {}", hide(name, credential.trim(), secrets)),
-            None => hide(name, value, secrets),
-        }
-    };
-    if hidden != value {
-        *line = format!("{name}: {hidden}");
-    }
-}
-
-/// Replaces a credential by a placeholder. Empty values and values with placeholders are kept.
-fn hide(name: &str, value: &str, secrets: &mut Secrets) -> String {
-    let has_placeholder =
-        value.split('{').skip(1).any(|rest| rest.starts_with(|c: char| c.is_alphabetic() || c == '_'));
-    if value.is_empty() || has_placeholder {
-        return value.to_string();
-    }
-    variable_for(name, value, secrets)
-}
-
-/// Registers a credential, and returns the `{env.NAME}` that stands for it.
-fn variable_for(name: &str, value: &str, secrets: &mut Secrets) -> String {
-    let name = name.to_ascii_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
-    let (mut variable, mut number) = (format!("ASSIZE_{name}"), 1);
-    while secrets.credentials.get(&variable).is_some_and(|taken| taken != value) {
-        number += 1;
-        variable = format!("ASSIZE_{name}_{number}");
-    }
-    secrets.add(value, REDACTED);
-    secrets.credentials.insert(variable.clone(), value.to_string());
-    format!("{{env.{variable}}}")
 }
 
 pub(crate) fn has_variables(item: &Item) -> bool {
@@ -179,16 +103,6 @@ fn texts_of(item: &Item, path: String) -> Vec<(String, &Item)> {
         Value::Table(branch) => texts(branch, &path),
         Value::Array(items) => items.iter().enumerate().flat_map(|(at, it)| texts_of(it, element(&path, at))).collect(),
         _ => Vec::new(),
-    }
-}
-
-/// Calls `edit` with every string and the key of its setting.
-fn edit_texts(item: &mut Item, key: &str, edit: &mut dyn FnMut(&str, &mut String)) {
-    match &mut item.value {
-        Value::Text(text) => edit(key, text),
-        Value::Array(items) => items.iter_mut().for_each(|item| edit_texts(item, key, edit)),
-        Value::Table(table) => table.entries.iter_mut().for_each(|it| edit_texts(&mut it.item, &it.key, edit)),
-        _ => {}
     }
 }
 
@@ -222,25 +136,5 @@ mod tests {
         let errors = document.finish().unwrap_err().list;
         assert_eq!(errors[0].message, "the environment variable `GONE` is not set");
         assert_eq!(errors[1].help, USE_SET);
-    }
-
-    #[test]
-    fn written_credentials_become_placeholders() {
-        let mut document = document(
-            "a.headers = ['Authorization: Bearer first', 'Cookie: id=1; b={b}', 'Accept: */*', 'X-Token: {token}']\n\
-             b.headers = ['authorization: Bearer second', 'Authorization: Bearer first']",
-        );
-        document.hide_credentials();
-        expect_test::expect![[r#"
-            format = 1
-
-            [a]
-            headers = ["Authorization: Bearer {env.ASSIZE_AUTHORIZATION}", "Cookie: id={env.ASSIZE_COOKIE_ID}; b={b}", "Accept: */*", "X-Token: {token}"]
-
-            [b]
-            headers = ["authorization: Bearer {env.ASSIZE_AUTHORIZATION_2}", "Authorization: Bearer {env.ASSIZE_AUTHORIZATION}"]
-        "#]]
-        .assert_eq(&document.effective());
-        assert_eq!(document.take_secrets().redact("the second"), "the [redacted]");
     }
 }

@@ -27,6 +27,7 @@
 
 mod cascade;
 mod compat;
+mod credentials;
 mod diagnostic;
 mod document;
 mod effective;
@@ -46,6 +47,7 @@ mod value;
 
 #[doc(hidden)]
 pub use compat::*;
+pub use credentials::OverrideSecrets;
 pub use diagnostic::{Diagnostic, Diagnostics, Location, Severity};
 pub use document::Document;
 pub use effective::EffectivePlan;

@@ -8,6 +8,8 @@
 //!   responses with [`register_token`].
 //! - Files pass through [`redact_file`], and terminal output through [`redact_output`].
 //! - [`redact`] is for text that is about to be cut, recorded in the history, or put into a sentence.
+//!   [`redact_response`] also redacts the fields with secret names, whose values nobody has registered.
+//! - `names` decides which names are secret.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,46 +19,25 @@ use serde_json::Value;
 use crate::escape::Escape;
 
 mod decode;
+pub(crate) mod fields;
 mod index;
+pub(crate) mod names;
 mod output;
 mod registry;
 mod search;
 
+pub use fields::{is_secret_field, redact_fields, redact_response, register_fields};
 use index::{MIN_BYTES, MIN_BYTES_INSIDE_WORD, SecretIndex, SecretKey};
+pub use names::is_secret_name;
 pub use output::{redact_file, redact_output, write_file};
-pub use registry::{any_registered, hidden_credentials, redact, register, register_token, take_new_tokens};
+pub use registry::{
+    any_declared, any_registered, credentials_in, hidden_credentials, redact, register, register_token,
+    register_undeclared, take_new_tokens,
+};
 use search::SecretSearch;
 
 /// Stands for a secret that has no placeholder.
 pub const REDACTED: &str = "[redacted]";
-
-/// Whether a header, column, field or parameter with this name holds a credential.
-pub fn is_secret_name(name: &str) -> bool {
-    const PARTS: [&str; 16] = [
-        "password",
-        "passwd",
-        "passwort",
-        "passphrase",
-        "passcode",
-        "secret",
-        "token",
-        "credential",
-        "authorization",
-        "cookie",
-        "apikey",
-        "accesskey",
-        "privatekey",
-        "subscriptionkey",
-        "sessionid",
-        "cardnumber",
-    ];
-    const WORDS: [&str; 13] =
-        ["auth", "bearer", "csrf", "cvc", "cvv", "jwt", "otp", "pass", "pin", "pw", "pwd", "session", "sid"];
-    let name = name.to_lowercase();
-    let words = || name.split(|c: char| !c.is_alphanumeric());
-    let joined: String = words().collect();
-    PARTS.iter().any(|part| joined.contains(part)) || words().any(|word| WORDS.contains(&word))
-}
 
 /// Whether a parameter of a URL's query holds a secret. A short or plain `key` is that of a store.
 #[doc(hidden, alias = "internal")]
@@ -125,6 +106,21 @@ impl Secrets {
     pub fn add_with_items(&mut self, value: &str, replacement: &str) {
         self.add(value, replacement);
         items(value).iter().for_each(|item| self.add(item, REDACTED));
+    }
+
+    /// Adds what looks like a secret in a variable that no plan has declared as one: its value, or
+    /// the password of a URL in it. Words that `public` spells out, such as a service's name, are none.
+    pub fn add_variable(&mut self, name: &str, value: &str, public: &str) {
+        let is_public = |secret: &str| !names::looks_random(secret) && public.contains(secret);
+        if names::variable_holds_secret(name, value) && !is_public(value) {
+            self.add_with_items(value, REDACTED);
+        }
+        for field in fields::secret_fields(value) {
+            let secret = &value[field.span];
+            if names::Secrecy::from_name(field.name).is_confirmed_by(secret) && !is_public(secret) {
+                self.add_with_items(secret, REDACTED);
+            }
+        }
     }
 
     /// Replaces the secrets in `text`, including one that is truncated by `...`.

@@ -15,7 +15,7 @@ use crate::value::{FromValue, ValueError};
 /// Reads one section. An absent section reads as empty.
 #[derive(Clone, Debug)]
 pub struct Table<'d> {
-    document: &'d Document,
+    pub(crate) document: &'d Document,
     branch: Option<&'d TableNode>,
     path: String,
     /// The path of this section or, if it is absent, of its nearest ancestor in the plan.

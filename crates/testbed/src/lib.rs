@@ -62,4 +62,4 @@ pub use tap::PacketTap;
 pub use testbed::{Capability, ClientNamespace, Limitation, LinkChange, Testbed};
 pub use threads::ThreadSampler;
 pub use unread::unread_connections;
-pub use user::{User, is_root};
+pub use user::{User, is_root, let_pass};

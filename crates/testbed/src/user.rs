@@ -1,10 +1,14 @@
 //! Runs nodes as another user. Many servers refuse to run as root.
 
+use std::collections::BTreeSet;
+use std::fs::Permissions;
 use std::io;
+use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use rustix::fs::XattrFlags;
 use rustix::process::{Gid, Uid};
 
 /// A user of this machine.
@@ -45,11 +49,6 @@ impl User {
         std::os::unix::fs::chown(folder, Some(self.uid.as_raw()), Some(self.gid.as_raw()))
     }
 
-    /// Sets a folder's group to the user's group, and keeps its owner.
-    pub fn give_group(&self, folder: &Path) -> io::Result<()> {
-        std::os::unix::fs::chown(folder, None, Some(self.gid.as_raw()))
-    }
-
     /// The same user with another primary group. It stays a member of all its groups.
     #[must_use]
     pub fn with_group(self, gid: u32) -> User {
@@ -87,6 +86,44 @@ impl User {
         rustix::thread::set_thread_uid(self.uid)?;
         Ok(())
     }
+}
+
+/// Lets these users pass through a folder, which they cannot list. Nobody else but its owner can enter it.
+///
+/// # Errors
+/// If the folder's permissions cannot be changed.
+pub fn let_pass(folder: &Path, users: &[User]) -> io::Result<()> {
+    let Some(first) = users.first() else { return Ok(()) };
+    match rustix::fs::setxattr(folder, "system.posix_acl_access", &access_list(users), XattrFlags::empty()) {
+        // Without access lists only a group can be let in, which may have other members.
+        Err(rustix::io::Errno::OPNOTSUPP) => {
+            std::os::unix::fs::chown(folder, None, Some(first.gid.as_raw()))?;
+            std::fs::set_permissions(folder, Permissions::from_mode(0o710))
+        }
+        result => Ok(result?),
+    }
+}
+
+/// What `setfacl --set u::rwx,u:USER:x,g::-,m::x,o::-` writes, in the format of `linux/posix_acl_xattr.h`.
+fn access_list(users: &[User]) -> Vec<u8> {
+    const VERSION: u32 = 2;
+    const NO_ID: u32 = u32::MAX;
+    const OWNER: u16 = 0x01;
+    const USER: u16 = 0x02;
+    const GROUP: u16 = 0x04;
+    const MASK: u16 = 0x10;
+    const OTHERS: u16 = 0x20;
+    let ids = BTreeSet::from_iter(users.iter().map(|user| user.uid.as_raw()));
+    let mut entries: Vec<(u16, u16, u32)> = vec![(OWNER, 0o7, NO_ID)];
+    entries.extend(ids.into_iter().map(|id| (USER, 0o1, id)));
+    entries.extend([(GROUP, 0, NO_ID), (MASK, 0o1, NO_ID), (OTHERS, 0, NO_ID)]);
+    let mut bytes = VERSION.to_le_bytes().to_vec();
+    for (tag, permissions, id) in entries {
+        bytes.extend(tag.to_le_bytes());
+        bytes.extend(permissions.to_le_bytes());
+        bytes.extend(id.to_le_bytes());
+    }
+    bytes
 }
 
 /// Whether this process may start others as another user.

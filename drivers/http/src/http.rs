@@ -43,13 +43,19 @@ impl Response {
     /// The start of the body as one line, without secrets.
     pub fn excerpt(&self) -> String {
         const MAX_CHARACTERS: usize = 200;
+        /// A shorter start of a token does not look like one.
+        const MAX_UNRECOGNISED_CHARACTERS: usize = 24;
         // A secret that begins in the excerpt must be seen whole.
         let start = String::from_utf8_lossy(&self.body[..self.body.len().min(16 << 10)]);
         let redacted = plan::secret::redact(&start);
         let words = redacted.split_whitespace().flat_map(|word| " ".chars().chain(word.chars()));
         let mut characters = words.skip(1).map(base::escape::printable);
-        let excerpt: String = characters.by_ref().take(MAX_CHARACTERS).collect();
-        excerpt + characters.next().map_or("", |_| "...")
+        // Only the start is scanned for fields, since a load quotes thousands of responses.
+        let scanned: String = characters.by_ref().take(MAX_CHARACTERS + MAX_UNRECOGNISED_CHARACTERS).collect();
+        let scanned = plan::secret::redact_fields(&scanned);
+        let mut shown = scanned.chars();
+        let excerpt: String = shown.by_ref().take(MAX_CHARACTERS).collect();
+        excerpt + shown.chain(characters).next().map_or("", |_| "...")
     }
 
     /// The kind of error for a status of HTTP or gRPC that was not expected.

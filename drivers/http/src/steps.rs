@@ -184,6 +184,7 @@ impl StepExchange {
         let response = StepResponse { status, headers: &self.headers, page, jar: &self.jar, elapsed };
         let taken = response.take(step);
         let redactor = Redactor::new(step, &self.jar, &taken);
+        redactor.register_other_secrets(&response.page);
         let is_polled_status = step.get("until").and_then(|until| lists(until, "status", status));
         let is_expected =
             lists(step, "status", status).unwrap_or(is_polled_status.is_some() || Response::is_good_status(status));

@@ -160,7 +160,7 @@ impl StdioClient {
 }
 
 fn malformed(line: &str, problem: &str) -> Answer {
-    let shown: String = plan::secret::redact(line.trim()).chars().take(80).collect();
+    let shown: String = plan::secret::redact_response(line.trim()).chars().take(80).collect();
     let reason = format!("the client program printed `{shown}`, which {problem}");
     Answer { completion: Completion::info(ErrorKind::Malformed), body: Datum::from(&*reason) }
 }

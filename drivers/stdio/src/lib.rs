@@ -154,8 +154,8 @@ impl ClientPrograms for StdioDriver {
             StdioProgram::Command { command, .. } => templates.command(command),
             StdioProgram::Shared { command, arguments } => {
                 let prefix = if is_attached(servers) { servers.site.prefix.clone() } else { String::new() };
-                let command =
-                    format!("{} --peers={{peers}} --prefix={{prefix}} {}", command.trim(), arguments.template());
+                let program = arguments.exports() + command.trim();
+                let command = format!("{program} --peers={{peers}} --prefix={{prefix}} {}", arguments.template());
                 templates.with("{prefix}", prefix).command(&command)
             }
             StdioProgram::Python(client) => client.command(templates, servers),

@@ -65,7 +65,8 @@ impl PythonClient {
         let more: String = module_folders.map(|it| format!(":{}", shell::quote_after("", it))).collect();
         let path = format!("PYTHONPATH={folder}{more}");
         let script = if self.has_own_operations { format!("{folder}/{} {script}", custom::PACKAGE) } else { script };
-        format!("{path} {python} -B {script} --prefix={prefix} {}", templates.command(&arguments))
+        let exports = templates.command(&self.arguments.exports());
+        format!("{exports}{path} {python} -B {script} --prefix={prefix} {}", templates.command(&arguments))
     }
 
     pub(crate) fn model(&self) -> ModelCommand {

@@ -234,7 +234,7 @@ fn unescape(text: &str) -> Vec<u8> {
 }
 
 fn unexpected(address: SocketAddr, bytes: &[u8]) -> String {
-    let mut text = Vec::from_iter(plan::secret::redact(&String::from_utf8_lossy(bytes)).trim().chars());
+    let mut text = Vec::from_iter(plan::secret::redact_response(&String::from_utf8_lossy(bytes)).trim().chars());
     if text.len() > 2 * SHOWN_CHARACTERS {
         text.splice(SHOWN_CHARACTERS..text.len() - SHOWN_CHARACTERS, " ... ".chars());
     }

@@ -49,7 +49,7 @@ pub(crate) fn letter(index: usize) -> &'static str {
 /// The start of a text from the application, on one line and without secrets.
 pub(crate) fn excerpt(text: &str) -> String {
     const MAX_CHARACTERS: usize = 200;
-    draw::shorten(&Vec::from_iter(plan::secret::redact(text).split_whitespace()).join(" "), MAX_CHARACTERS)
+    draw::shorten(&Vec::from_iter(plan::secret::redact_response(text).split_whitespace()).join(" "), MAX_CHARACTERS)
 }
 
 /// The tables, columns and keys in the name of a call, whose keywords are in capitals.

@@ -168,7 +168,7 @@ impl Reply {
                 .text()
                 .map_or_else(|| self.answer.completion.error.to_string(), String::from),
         };
-        draw::shorten(plan::secret::redact(&text).trim(), 160)
+        draw::shorten(plan::secret::redact_response(&text).trim(), 160)
     }
 }
 

@@ -69,8 +69,8 @@ impl<'a> BisectBench<'a> {
             None => given_path.canonicalize().unwrap_or_else(|_| given_path.to_path_buf()),
         };
         let name = format!("{}-{}", jiff::Timestamp::now().strftime("%Y%m%d-%H%M%S"), std::process::id());
-        let output = std::path::absolute(request.runs.join("bisect").join(name))?;
-        fs::create_dir_all(&output).map_err(|error| base::io_error::at(&output, error))?;
+        let output = std::path::absolute(runner::folder::create_runs_subfolder(&request.runs, "bisect")?.join(name))?;
+        runner::folder::create_private_folder(&output).map_err(|error| base::io_error::at(&output, error))?;
         let worktrees = Worktrees::new(&request.assize, &output)?;
         Ok(BisectBench { request, worktrees, output, file, prefix, copies, stop, emit })
     }

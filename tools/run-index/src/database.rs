@@ -1,6 +1,8 @@
 //! The tables of `index.sqlite`. Each row has the stamp of its folder at the time it was read.
 
 use std::collections::HashMap;
+use std::fs::{self, File, Permissions};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::Path;
 use std::time::Duration;
 
@@ -42,12 +44,26 @@ pub(crate) struct Changes {
     pub removed_suites: Vec<String>,
 }
 
+/// Creates the file if it is missing, and closes it to other users. SQLite gives its journal the same mode.
+fn make_private(path: &Path) -> std::io::Result<()> {
+    const MODE: u32 = 0o600;
+    match path.symlink_metadata() {
+        Ok(file) if file.is_file() && file.mode() & 0o077 != 0 => {
+            fs::set_permissions(path, Permissions::from_mode(MODE))
+        }
+        Ok(_) => Ok(()),
+        Err(_) => File::options().write(true).create_new(true).mode(MODE).open(path).map(drop),
+    }
+}
+
 pub(crate) struct Database(Connection);
 
 impl Database {
     /// Opens or creates the index; without a path, one in memory.
     pub fn open(path: Option<&Path>) -> Result<Database> {
         let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE | OpenFlags::SQLITE_OPEN_NOFOLLOW;
+        // If this fails, SQLite reports why it cannot use the file.
+        let _ = path.map(make_private);
         let mut connection =
             path.map_or_else(Connection::open_in_memory, |it| Connection::open_with_flags(it, flags))?;
         connection.busy_timeout(BUSY_TIMEOUT)?;

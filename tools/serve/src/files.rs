@@ -18,13 +18,13 @@ const MAX_SEARCHED_BYTES: u64 = 256 << 20;
 const PIECE_BYTES: u64 = 1 << 20;
 const KEY_MARK: &str = "PRIVATE KEY-----";
 
-/// Decides which files of a run or suite folder are hidden, because the site has no login.
+/// Decides which files of a run or suite folder are hidden, because the site and its export get shared.
 pub(crate) struct PrivateFiles<'a> {
     runs: &'a RunsFolder,
     folder: &'a str,
     /// Whether the run had secrets, or its plan is not known.
     pub has_secrets: bool,
-    /// The group and other read bits of the run folder.
+    /// The group and other read bits that the umask has given the run's files.
     read_bits: u32,
 }
 
@@ -36,7 +36,7 @@ impl<'a> PrivateFiles<'a> {
         let may_lack_marker = has_file("search.toml") || has_file("owner");
         let has_secrets = has_file(SECRETS_MARKER)
             || plan.is_none_or(|plan| has_secrets(&plan) || (may_lack_marker && may_learn_secrets(&plan)));
-        let read_bits = runs.path().join(folder).metadata().map_or(0o044, |folder| folder.mode() & 0o044);
+        let read_bits = runs.path().join(folder).join("plan.toml").metadata().map_or(0o044, |plan| plan.mode() & 0o044);
         PrivateFiles { runs, folder, has_secrets, read_bits }
     }
 
@@ -76,7 +76,7 @@ impl<'a> PrivateFiles<'a> {
         Some((text.len() as u64, Box::new(io::Cursor::new(text))))
     }
 
-    /// Whether a file may contain a plan secret, or has stricter permissions than the run folder.
+    /// Whether a file may contain a plan secret, or has stricter permissions than the run's plan.
     fn contains(&self, file: &str) -> bool {
         let mode = || self.runs.path().join(self.folder).join(file).symlink_metadata().map_or(0, |it| it.mode());
         let is_core = matches!(Vec::from_iter(file.split('/'))[..], ["nodes", _, name] if name.starts_with("core."));

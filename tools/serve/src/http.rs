@@ -112,6 +112,7 @@ pub(crate) fn response(content_type: &'static str, policy: &'static str, body: S
         ("content-security-policy", policy),
         ("x-content-type-options", "nosniff"),
         ("cross-origin-resource-policy", "same-origin"),
+        ("referrer-policy", "no-referrer"),
         ("cache-control", "no-store"),
     ] {
         response.headers_mut().insert(name, HeaderValue::from_static(value));

@@ -4,6 +4,7 @@
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::time::SystemTime;
 
@@ -24,7 +25,7 @@ impl LoadLog {
     /// # Errors
     /// If it cannot be created.
     pub fn create(runs: &Path) -> io::Result<LoadLog> {
-        fs::create_dir_all(runs.join(FOLDER))?;
+        runner::folder::create_runs_subfolder(runs, FOLDER)?;
         let folder = RunsFolder::open(runs)?;
         for name in names(&folder) {
             let file = runs.join(path(&name));
@@ -34,7 +35,8 @@ impl LoadLog {
             }
         }
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
-        let file = File::create_new(runs.join(path(&format!("{now}-{}", std::process::id()))))?;
+        let file = runs.join(path(&format!("{now}-{}", std::process::id())));
+        let file = File::options().write(true).create_new(true).mode(0o600).open(file)?;
         file.lock()?;
         Ok(LoadLog(file))
     }

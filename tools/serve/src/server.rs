@@ -1,8 +1,9 @@
-//! Serves the site on loopback.
+//! Serves the site on loopback. Every user of the machine can connect, so its URL begins with a secret.
 
 use std::convert::Infallible;
-use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::net::{Ipv4Addr, TcpListener};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -31,6 +32,8 @@ pub struct SiteServer {
 #[derive(Debug)]
 struct ServerState {
     folder: RunsFolder,
+    /// What every path begins with: `/SECRET/`.
+    root: String,
     /// The index, and when it was loaded.
     index: Mutex<(Arc<RunIndex>, Instant)>,
 }
@@ -41,16 +44,19 @@ impl SiteServer {
     /// # Errors
     /// If the port cannot be bound.
     pub fn bind(folder: RunsFolder, index: RunIndex, port: u16) -> io::Result<SiteServer> {
-        let state = Arc::new(ServerState { folder, index: Mutex::new((Arc::new(index), Instant::now())) });
+        let mut secret = [0; 16];
+        File::open("/dev/urandom")?.read_exact(&mut secret)?;
+        let root = format!("/{:032x}/", u128::from_le_bytes(secret));
+        let state = Arc::new(ServerState { folder, root, index: Mutex::new((Arc::new(index), Instant::now())) });
         Ok(SiteServer { listener: TcpListener::bind((Ipv4Addr::LOCALHOST, port))?, state })
     }
 
-    /// The address that it is bound to.
+    /// The URL of the first page. Whoever knows it can read the runs.
     ///
     /// # Errors
     /// If `getsockname` fails.
-    pub fn address(&self) -> io::Result<SocketAddr> {
-        self.listener.local_addr()
+    pub fn url(&self) -> io::Result<String> {
+        Ok(format!("http://{}{}", self.listener.local_addr()?, self.state.root))
     }
 
     /// Serves until the process ends.
@@ -68,13 +74,23 @@ impl ServerState {
         if let Some(refusal) = http::refuse_foreign_host(request).or_else(|| http::refuse_write(request)) {
             return refusal;
         }
-        let path = percent_encoding::percent_decode_str(request.uri.path()).decode_utf8_lossy();
-        let found = match path.strip_prefix("/files/") {
+        let Some(path) = self.below_root(request.uri.path()) else {
+            return error_response(StatusCode::NOT_FOUND, "open the whole URL that `assize serve` has printed");
+        };
+        let path = percent_encoding::percent_decode_str(path).decode_utf8_lossy();
+        let found = match path.strip_prefix("files/") {
             Some(file) => self.file(file),
-            None => path.strip_prefix('/').and_then(|path| self.page(path, request.uri.query().unwrap_or_default())),
+            None => self.page(&path, request.uri.query().unwrap_or_default()),
         };
         found
             .unwrap_or_else(|| error_response(StatusCode::NOT_FOUND, "there is no such page or file, or it is private"))
+    }
+
+    /// The rest of a path that has the secret. The time that this takes does not show how much of it is right.
+    fn below_root<'p>(&self, path: &'p str) -> Option<&'p str> {
+        let (start, rest) = path.split_at_checked(self.root.len())?;
+        let difference = start.bytes().zip(self.root.bytes()).fold(0, |bits, (given, own)| bits | (given ^ own));
+        (difference == 0).then_some(rest)
     }
 
     fn page(&self, path: &str, query: &str) -> Option<Response<StreamedBody>> {

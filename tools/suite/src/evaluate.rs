@@ -44,7 +44,8 @@ impl<'a> Evaluator<'a> {
     /// # Errors
     /// If that cannot be written.
     pub fn new(suite: &Suite, selection: &'a Selection, pool: &'a Pool, runs: &Path) -> Result<Self, SuiteError> {
-        let folder = record::create_folder(&runs.join("evaluations"), &suite.name)?.canonicalize()?;
+        let evaluations = runner::folder::create_runs_subfolder(runs, "evaluations")?;
+        let folder = record::create_folder(&evaluations, &suite.name)?.canonicalize()?;
         record::point_latest(&folder)?;
         Ok(Evaluator { rounds: 3, first_only: false, pool, selection, folder })
     }

@@ -68,7 +68,8 @@ impl<'a> Execution<'a> {
                 (folder.to_path_buf(), lock)
             }
             None => {
-                let folder = record::create_folder(&runs.join(record::SUITES), &suite.name)?;
+                let suites = runner::folder::create_runs_subfolder(runs, record::SUITES)?;
+                let folder = record::create_folder(&suites, &suite.name)?;
                 let lock = lock(&folder)?;
                 (folder, lock)
             }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use base::io_error::at;
 use report::Verdict;
+use runner::folder::{create_private_folder, create_runs_folder};
 use serde::{Deserialize, Serialize};
 
 use crate::file::Suite;
@@ -319,10 +320,10 @@ fn folder_name(name: &str) -> String {
 
 /// Creates `parent/20260101-120000-name`, with a number behind it if that exists.
 pub(crate) fn create_folder(parent: &Path, name: &str) -> io::Result<PathBuf> {
-    fs::create_dir_all(parent).map_err(|error| at(parent, error))?;
+    create_runs_folder(parent)?;
     let base = format!("{}-{}", jiff::Timestamp::now().strftime("%Y%m%d-%H%M%S"), folder_name(name));
     let (mut folder, mut copy) = (parent.join(&base), 1);
-    while let Err(error) = fs::create_dir(&folder) {
+    while let Err(error) = create_private_folder(&folder) {
         if error.kind() != io::ErrorKind::AlreadyExists {
             return Err(at(&folder, error));
         }

@@ -156,8 +156,7 @@ impl HostProcesses {
 
 /// Gives a user access to the run's folder and ownership of the plan's files. Others get no access.
 fn open_folder(folder: &Path, user: &User) -> Result<(), Box<dyn Error>> {
-    user.give_group(folder)?;
-    fs::set_permissions(folder, fs::Permissions::from_mode(0o710))?;
+    testbed::let_pass(folder, std::slice::from_ref(user))?;
     give_tree(&folder.join("files"), user)?;
     match user.barred_by(folder)? {
         Some(barrier) => {

@@ -15,12 +15,13 @@ use crate::plan::RunPlan;
 use crate::run_folder::end_record::{self, EndRecord};
 use crate::run_folder::event::{Event, Tick};
 use crate::run_folder::fault_facts::FaultFacts;
+use crate::run_folder::folder::SECRETS_MARKER;
 use crate::run_folder::folder::{Folder, JsonLinesFile, log_tail, short_path};
 use crate::run_folder::record::{
     AdminRecord, CAUSE_FILE, EarlyStopRecord, FORMAT, FaultRecord, LeaderRecord, Metrics, NODE_FINDINGS_FILE,
     NodeProblem, OPTIONAL_FAULTS_FILE, RunRecord,
 };
-use crate::run_folder::secrets::{as_stored, redact_folder};
+use crate::run_folder::secrets::{as_stored, logs_have_secret, redact_folder};
 
 /// Writes each event and record immediately, so that a kill loses nothing that was reported.
 pub struct Journal<'a> {
@@ -384,6 +385,9 @@ impl<'a> Journal<'a> {
     pub(crate) fn redact_again(&mut self) -> Result<(), RunError> {
         if plan::secret::any_registered() {
             self.folder.mark_secrets()?;
+            if !plan::secret::any_declared() && logs_have_secret(&self.folder) {
+                self.folder.write(SECRETS_MARKER, b"")?;
+            }
             let redacted = redact_folder(&self.folder);
             self.events = self.folder.append("events.jsonl")?;
             redacted?;

@@ -99,6 +99,11 @@ impl Registry {
         secrets::redact_passwords(document, &|it| paths::kind_of(it, self) == Some(TextKind::Password));
     }
 
+    /// Takes the secrets out of `--set` options, wherever a plan may use `{env.NAME}` instead.
+    pub fn override_secrets(&self) -> plan::OverrideSecrets {
+        secrets::override_secrets(&self.sections_with_secrets())
+    }
+
     /// Reads a plan with the files and the environment of this machine.
     pub(crate) fn read_local_plan(
         &self,
@@ -117,6 +122,13 @@ impl Registry {
             files::attach(document, name)
         };
         let plan = self.read_with(source, &attach, read_extension).map_err(Redact::redacted)?;
+        // Nodes and clients in virtual time inherit no variables, so a search need not pay for redacting them.
+        let is_virtual = self.backends.iter().any(|backend| backend.name == plan.testbed && backend.virtual_time);
+        let has_own_commands = ["tests", "build", "api.token_command"].iter().any(|it| plan.settings.has(it));
+        if !is_virtual || has_own_commands {
+            secrets::register_inherited(&plan);
+        }
+        secrets::register_written_variables(&plan);
         if secrets::has_placeholder(&plan.settings, &["env"]) {
             // The run is checked by its stored plan, in which variables have no values.
             self.read_stored_plan(&plan.effective)?;

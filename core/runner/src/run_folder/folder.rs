@@ -25,9 +25,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::privacy::PRIVATE_MODE;
-pub use super::privacy::{create_private_folder, create_runs_folder};
+pub use super::privacy::{create_private_folder, create_runs_folder, create_runs_subfolder, private_ancestors};
 
-/// A run folder has this file if the run knew any secret.
+/// A run folder has this file if the run was given a secret, or has logged an inherited one.
 pub const SECRETS_MARKER: &str = "has-secrets";
 
 /// A run folder.
@@ -105,9 +105,9 @@ impl Folder {
         })
     }
 
-    /// If this process knows a secret, tells later ones that the nodes' files may have it.
+    /// If a plan or a response has had a secret, tells later ones that the nodes' files may have it.
     pub(crate) fn mark_secrets(&self) -> io::Result<()> {
-        let is_due = plan::secret::any_registered() && !self.file(SECRETS_MARKER).exists();
+        let is_due = plan::secret::any_declared() && !self.file(SECRETS_MARKER).exists();
         if is_due { self.write(SECRETS_MARKER, b"") } else { Ok(()) }
     }
 

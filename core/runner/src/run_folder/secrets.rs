@@ -7,12 +7,14 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::{LazyLock, OnceLock};
 
-use plan::secret::redact;
-use plan::{Diagnostics, Document, EffectivePlan};
+use plan::secret::{Secrets, redact};
+use plan::{Diagnostics, Document, EffectivePlan, OverrideSecrets};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use sut::{MessageRecord, RunError};
+
+use crate::plan::RunPlan;
 
 mod compat;
 mod late;
@@ -22,7 +24,21 @@ mod tests;
 #[doc(hidden)]
 pub use compat::redact_identity_passwords;
 pub use late::may_learn_secrets;
-pub(crate) use late::redact_folder;
+pub(crate) use late::{logs_have_secret, redact_folder};
+
+/// The settings and sections that may use `{env.NAME}`.
+const VARIABLE_SETTINGS: [&str; 6] =
+    ["system", "client", "fixture", "faults.commands", "workload.file", "workload.data"];
+/// Those of scenarios, whose placeholders may also name columns.
+const SCENARIO_SETTINGS: [&str; 7] = [
+    "workload.scenario",
+    "workload.audit",
+    "workload.setup",
+    "workload.hosts",
+    "workload.headers",
+    "workload.basic_auth",
+    "workload.vars",
+];
 
 /// Resolves `{env.NAME}` in a plan, also in `extra_sections`. Settings that affect checking may not
 /// use variables: a run must be checkable later without them.
@@ -31,13 +47,10 @@ pub(crate) fn read_environment(
     extra_sections: &[&str],
     lookup: &dyn Fn(&str) -> Option<String>,
 ) {
-    let mut paths =
-        [&["system", "client", "fixture", "faults.commands", "workload.file", "workload.data"], extra_sections]
-            .concat();
+    let mut paths = [&VARIABLE_SETTINGS[..], extra_sections].concat();
     // If a data file is named `env`, `{env.COLUMN}` refers to its columns.
     if !document.has("workload.data.env") {
-        paths.extend(["workload.scenario", "workload.audit", "workload.setup", "workload.hosts"]);
-        paths.extend(["workload.headers", "workload.basic_auth", "workload.vars"]);
+        paths.extend(SCENARIO_SETTINGS);
     }
     document.read_environment(&paths, lookup);
 }
@@ -46,6 +59,34 @@ pub(crate) fn read_environment(
 pub(crate) fn register(document: &mut Document) {
     document.hide_credentials();
     plan::secret::register(document.take_secrets());
+}
+
+/// Registers the secrets in our environment, which the programs of a run inherit.
+pub(crate) fn register_inherited(plan: &RunPlan) {
+    let mut secrets = Secrets::default();
+    inherited_variables().iter().for_each(|(name, value)| secrets.add_variable(name, value, &plan.effective));
+    plan::secret::register_undeclared(secrets);
+}
+
+/// Registers the secrets that are written out in the `env` tables of a plan. The stored plan keeps
+/// them, so that it runs like the user's file.
+pub(crate) fn register_written_variables(plan: &RunPlan) {
+    let mut secrets = Secrets::default();
+    for (setting, value) in plan.settings.texts().iter().filter(|(_, value)| !value.contains('{')) {
+        if let Some((_, name)) = setting.split_once(".env.") {
+            secrets.add_variable(name, value, &plan.name);
+        }
+    }
+    plan::secret::register_undeclared(secrets);
+}
+
+fn inherited_variables() -> BTreeMap<String, String> {
+    std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok())).collect()
+}
+
+/// Takes the secrets out of `--set`, in the settings that may use `{env.NAME}` and in `extra_sections`.
+pub(crate) fn override_secrets(extra_sections: &[&str]) -> OverrideSecrets {
+    OverrideSecrets::new(&[&VARIABLE_SETTINGS[..], &SCENARIO_SETTINGS, extra_sections].concat(), inherited_variables())
 }
 
 /// In a load agent: the controller's values of `{secret.NAME}`.
@@ -104,7 +145,9 @@ pub(crate) fn redact_passwords(document: &mut Document, is_password: &dyn Fn(&st
 /// in virtual time do not inherit our environment.
 pub fn required_variables(args: &[String]) -> Vec<(String, String)> {
     let names = args.iter().flat_map(|arg| arg.split("${").skip(1)).filter_map(|rest| Some(rest.split_once("?}")?.0));
-    names.filter_map(|name| Some((name.to_string(), std::env::var(name).ok()?))).collect()
+    let hidden = plan::secret::hidden_credentials();
+    let value = |name: &str| hidden.get(name).cloned().or_else(|| std::env::var(name).ok());
+    names.filter_map(|name| Some((name.to_string(), value(name)?))).collect()
 }
 
 /// A record as a file of the run folder has it: without secrets.

@@ -16,7 +16,6 @@ use crate::backend::stop::Stop;
 use crate::plan::RunPlan;
 use crate::run_folder::event::Event;
 use crate::run_folder::folder::{Folder, short_path};
-use crate::run_folder::secrets;
 use crate::running::run_files;
 
 /// The parts of a plan that decide what the nodes hold after the setup.
@@ -100,9 +99,7 @@ fn prepare(plan: &mut RunPlan, backend: &dyn Backend, stop: &Stop, runs: &Path) 
         plan.system.lifecycle().node_files(node).iter().for_each(|file| drop(fs::remove_file(data.join(file))));
     }
     let nodes = folder.file("nodes");
-    if secrets::has_secrets(&plan.effective) {
-        restrict_to_owner(&nodes, &folder.node(NodeId(0)).join("data")).map_err(|error| at(&nodes, error))?;
-    }
+    restrict_to_owner(&nodes, &folder.node(NodeId(0)).join("data")).map_err(|error| at(&nodes, error))?;
     Ok(nodes)
 }
 

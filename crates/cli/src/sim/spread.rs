@@ -10,7 +10,7 @@ use draw::{Markup, html};
 use epidemic::{Detection, Epidemic, FalsePositives, SPREAD_MODES, expected};
 
 use super::SimOptions;
-use crate::exit::{CliResult, Exit, unwritable, usage, write_file};
+use crate::exit::{CliResult, Exit, usage, write_file};
 
 use super::find;
 
@@ -189,7 +189,7 @@ fn write(options: &SimOptions, picture: &str, tables: &[ResultTable]) -> CliResu
         Some(file) => file.with_extension("html"),
         None => {
             let folder = Path::new("runs").join(format!("sim-gossip-spread-{}", options.seed));
-            std::fs::create_dir_all(&folder).map_err(|error| unwritable(&folder, error))?;
+            super::create_output_folder(&folder)?;
             folder.join("report.html")
         }
     };

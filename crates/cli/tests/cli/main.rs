@@ -92,6 +92,7 @@ mod positive_evidence;
 mod postgres;
 mod power;
 mod private_files;
+mod private_runs;
 mod products;
 mod protocols;
 mod python;

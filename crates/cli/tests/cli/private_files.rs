@@ -74,7 +74,7 @@ fn the_site_and_its_export_have_no_secret_and_no_key() {
     }
     fs::set_permissions(bench.path("runs/latest/nodes/n1/logs/closed"), fs::Permissions::from_mode(0o600))
         .expect("ours");
-    let is_umask_private = mode(&bench.path("runs/latest")) & 0o044 == 0;
+    let is_umask_private = mode(&bench.path("runs/latest/plan.toml")) & 0o044 == 0;
     let served = Served::start(&bench, &["serve"]);
     bench.assize(&["serve", "--export", "site"]).expect(0);
     for (run, file, is_shown) in [

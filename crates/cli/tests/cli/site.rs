@@ -20,6 +20,8 @@ const MARKUP: &str = "<script>document.title = 'ran'</script><b>bold</b>";
 pub struct Served {
     _process: KillOnDrop,
     pub address: String,
+    /// The start of each path: `/SECRET`.
+    pub root: String,
 }
 
 impl Served {
@@ -27,11 +29,16 @@ impl Served {
         let mut child = bench.command(command).args(["--port", "0"]).stdout(Stdio::piped()).spawn().expect("it runs");
         let mut line = String::new();
         BufReader::new(child.stdout.take().expect("piped")).read_line(&mut line).expect("a line");
-        let address = line.trim().trim_end_matches('/').split("http://").nth(1).expect("an address").to_string();
-        Served { _process: KillOnDrop(child), address }
+        let url = line.trim().trim_end_matches('/').split("http://").nth(1).expect("a URL");
+        let (address, root) = url.split_at(url.find('/').expect("a secret"));
+        Served { _process: KillOnDrop(child), address: address.into(), root: root.into() }
     }
 
     pub fn get(&self, path: &str) -> String {
+        self.get_without_secret(&format!("{}{path}", self.root))
+    }
+
+    pub fn get_without_secret(&self, path: &str) -> String {
         self.send(format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").as_bytes())
     }
 
@@ -95,7 +102,7 @@ fn a_browser_reaches_every_kind_of_page_also_in_an_export() {
     let bench = Bench::exclusive();
     prepare(&bench);
     let (served, mut browser) = (Served::start(&bench, &["serve"]), Browser::start(&bench.path("profile")));
-    let start = format!("http://{}/", served.address);
+    let start = format!("http://{}{}/", served.address, served.root);
     browser.set_width(1280);
     click_through(&mut browser, &start);
     browser.open(&start).click("nav a", "Runs").submit("#search", "STALE read").shows(&["all 1", "failed 1"]);
@@ -134,6 +141,7 @@ fn only_files_of_runs_are_served_and_only_to_loopback_names() {
         ("POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99999999999", "405"),
         ("GET /\0 HTTP/9", "400"),
     ] {
+        let head = head.replacen(" /", &format!(" {}/", served.root), 1);
         let response = served.send(format!("{head}\r\n\r\n").as_bytes());
         assert_eq!(response.get(9..12), Some(status), "{head}");
     }

@@ -161,9 +161,11 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
 
 /// An error may quote a secret.
 fn redact_error(body: Datum) -> Datum {
-    let Some(message) = body.error_message().map(plan::secret::redact) else { return body };
+    let Some(message) = body.error_message().map(plan::secret::redact_response) else { return body };
     match body.error_response() {
-        Some((status, response)) => Datum::from_error_response(&message, status, &plan::secret::redact(response)),
+        Some((status, response)) => {
+            Datum::from_error_response(&message, status, &plan::secret::redact_response(response))
+        }
         None => Datum::from(&*message),
     }
 }

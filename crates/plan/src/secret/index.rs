@@ -79,6 +79,11 @@ impl SecretIndex {
         other.replacements.into_iter().for_each(|(key, replacement)| self.insert(key, replacement));
     }
 
+    pub(super) fn append_new(&mut self, mut other: SecretIndex) {
+        other.replacements.retain(|key, _| !self.contains(key));
+        self.append(other);
+    }
+
     /// The secrets in `text`, which may overlap. A secret also counts if one of `ellipses` cuts it off.
     pub(super) fn find(&self, text: &[u8], ellipses: &[&str]) -> Vec<SecretMatch<'_>> {
         let mut found: Vec<SecretMatch<'_>> = Vec::new();

@@ -16,6 +16,8 @@ static REGISTRY: LazyLock<RwLock<SecretRegistry>> = LazyLock::new(RwLock::defaul
 #[derive(Default)]
 struct SecretRegistry {
     secrets: Secrets,
+    /// Whether a secret has come from a plan or a response, and not only from the environment.
+    has_declared: bool,
     /// How many tokens are kept for good.
     first_tokens: usize,
     /// The other tokens, oldest first.
@@ -27,8 +29,15 @@ struct SecretRegistry {
 /// From now on these secrets are redacted too.
 pub fn register(mut secrets: Secrets) {
     let mut registry = write();
+    registry.has_declared |= secrets.index.len() > 0;
     registry.secrets.index.append(secrets.index);
     registry.secrets.credentials.append(&mut secrets.credentials);
+}
+
+/// Registers secrets that the programs of a run could read, but probably do not use. Those that are
+/// registered already keep their replacement.
+pub fn register_undeclared(secrets: Secrets) {
+    write().secrets.index.append_new(secrets.index);
 }
 
 /// Registers a secret that appears during a run, such as a session's token. Memory is bounded: of
@@ -43,6 +52,7 @@ pub fn register_token(token: &str) {
     let values = items(token).into_iter().chain([token.to_string()]);
     let keys = Vec::from_iter(values.flat_map(|value| spellings(&value)));
     let mut registry = write();
+    registry.has_declared = true;
     keys.into_iter().for_each(|key| registry.add_token(key, KEPT_TOKENS));
     if let Some(new_tokens) = &mut registry.new_tokens {
         new_tokens.push(token.to_string());
@@ -60,6 +70,11 @@ pub fn any_registered() -> bool {
     read().secrets.index.len() > 0
 }
 
+/// Whether there is a secret besides those of [`register_undeclared`].
+pub fn any_declared() -> bool {
+    read().has_declared
+}
+
 /// Text from another program, without any registered secret. Call it before such text is cut.
 pub fn redact(text: &str) -> String {
     SecretSearch::QUOTED_TEXT.redact(&read().secrets.index, text)
@@ -74,6 +89,13 @@ pub(super) fn redact_own(text: &str) -> String {
 /// read here: see [`Document::hide_credentials`](crate::Document::hide_credentials).
 pub fn hidden_credentials() -> BTreeMap<String, String> {
     read().secrets.credentials.clone()
+}
+
+/// The [`hidden_credentials`] that a command line refers to.
+pub fn credentials_in(command: &str) -> BTreeMap<String, String> {
+    let mut credentials = hidden_credentials();
+    credentials.retain(|name, _| command.contains(name));
+    credentials
 }
 
 impl SecretRegistry {

@@ -34,6 +34,62 @@ fn names_of_credentials_are_known() {
 }
 
 #[test]
+fn a_variable_is_a_secret_by_its_name_and_its_value() {
+    let redacted = |assignment: &str| {
+        let (name, value) = assignment.split_once('=').expect("a variable");
+        let mut secrets = Secrets::default();
+        secrets.add_variable(name, value, "start = 'inventory-service'");
+        secrets.redact(value)
+    };
+    for secret in [
+        "DB_PASSWORD=hunter2",
+        "PGPASSWORD=correct-horse-battery",
+        "SECRET_KEY_BASE=0f3a9c1e77b2",
+        "AWS_SECRET_ACCESS_KEY=/Zq81xK4vB7+x",
+        "REDISCLI_AUTH=Zq81xK4vB7",
+        "STRIPE_KEY=sk_live_Zq81xK4vB7",
+    ] {
+        assert_eq!(redacted(secret), REDACTED, "{secret}");
+    }
+    assert_eq!(redacted("DATABASE_URL=postgres://shop:Zq81xK4vB7@db/shop"), "postgres://shop:[redacted]@db/shop");
+    assert_eq!(redacted("DSN=host=db password=Zq81xK4vB7"), "host=db password=[redacted]");
+    for public in [
+        "PWD=/home/ann/shop",
+        "SSH_AUTH_SOCK=/tmp/ssh-Zq81xK4vB7/agent.12",
+        "TOKENIZERS_PARALLELISM=false",
+        "TOKENIZER=bert-base-uncased",
+        "DESKTOP_SESSION=ubuntu-wayland",
+        "AUTH=scram-sha-256",
+        "TOKEN_URL=http://127.0.0.1:8080/oauth/token",
+        "SESSION_MAX_AGE=86400000ms",
+        "API_TOKEN=1",
+        "POSTGRES_PASSWORD=postgres",
+        "DATABASE_URL=postgres://postgres:postgres@db",
+        "DB_PASSWORD=inventory-service",
+        "GITHUB_SHA=0f3a9c1e77b20f3a9c1e77b2",
+    ] {
+        assert!(public.ends_with(&format!("={}", redacted(public))), "{public}");
+    }
+}
+
+#[test]
+fn fields_with_secret_names_are_redacted_in_a_response() {
+    // `@` stands for the secret.
+    for response in [
+        r#"{"refresh_token": "@", "token_type": "bearer", "expires_in": 3600, "total_tokens": 1234}"#,
+        r#"{"error": "{\"clientSecret\":\"@\"}"}"#,
+        r#"{"tokens": {"access": "@", "kind": "opaque"}, "api_keys": ["@", "@"], "id": "0f3a9c1e77b2"}"#,
+        r#"{"password": "must have 8 characters", "token": "expired", "session": "@"#,
+        "Location: /done?id_token=@&state=7",
+        "<login><user>é</user><password>@</password></login>",
+        r#"<input name="csrf_token" value="@"><input name="order" value="0f3a9c1e77b2">"#,
+    ] {
+        assert_eq!(redact_response(&response.replace('@', "rt-Zq81xK4vB7")), response.replace('@', REDACTED));
+    }
+    assert_eq!(redact_response(r#"{"refresh": "eyJhbGc.eyJzdWI.c2ln"}"#), r#"{"refresh": "[redacted]"}"#);
+}
+
+#[test]
 fn pseudonyms_are_equal_where_values_are() {
     assert_eq!(pseudonym("k", "a"), pseudonym("k", "a"));
     assert_ne!(pseudonym("k", "a"), pseudonym("k", "b"));

@@ -182,6 +182,7 @@ impl StepResponse<'_> {
             let found = match found.first() {
                 _ if found.iter().chain(items).any(passes) => return None,
                 Some(_) if redacted != expected => "another value".to_string(),
+                Some(found) if is_secret_at(pointer, found) => "another value".to_string(),
                 Some(found) => format!("`{}`", redactor.text(&found.to_string())),
                 None => "nothing".to_string(),
             };
@@ -232,6 +233,11 @@ pub(super) fn needs_body(step: &Datum) -> bool {
     };
     [step].into_iter().chain(items(step, "checks")).chain(step.get("until")).any(reads_body)
         || pairs(step, "take").iter().any(takes_from_body)
+}
+
+fn is_secret_at(pointer: &str, value: &Datum) -> bool {
+    let field = pointer.rsplit('/').next().unwrap_or_default();
+    value.text().is_some_and(|text| plan::secret::is_secret_field(field, text))
 }
 
 /// An option of an extractor. The options are a map at the end of its list.

@@ -45,10 +45,20 @@ impl<'a> Redactor<'a> {
             match (redactor.hidden(name), value) {
                 (Some(Datum::Nil), Some(value)) => secret::register_token(&plain_text(value)),
                 (Some(_), Some(value)) => register_if_distinctive(&plain_text(value)),
+                (None, Some(value)) if !value.pairs().is_empty() => secret::register_fields(&plain_text(value)),
                 _ => {}
             }
         }
         redactor
+    }
+
+    /// If a secret is taken from the page, registers its other secrets, such as a `refresh_token`. Other
+    /// pages are not scanned, because that would slow the load down.
+    pub(super) fn register_other_secrets(&self, page: &ResponseBody<'_>) {
+        const SCANNED_CHARS: usize = 8 << 10;
+        if self.taken.iter().any(|(name, _)| self.hidden(name) == Some(&Datum::Nil)) {
+            secret::register_fields(&shortened(&page.text, SCANNED_CHARS));
+        }
     }
 
     /// Redacts an extracted value.
@@ -73,7 +83,7 @@ impl<'a> Redactor<'a> {
 
     /// Redacts any text of the response.
     pub(super) fn text(&self, text: &str) -> String {
-        self.secrets.get_or_init(|| self.gather()).redact(&secret::redact(text))
+        self.secrets.get_or_init(|| self.gather()).redact(&secret::redact_response(text))
     }
 
     /// The beginning of the page, for a message.

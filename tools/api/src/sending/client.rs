@@ -291,7 +291,7 @@ impl ApiClient {
         if let Some(status) = field.and_then(|field| field.refusal(&response.json)) {
             response.meaning = status;
             response.is_uncertain = status >= 500;
-            response.error = plan::secret::redact(&response.text).chars().take(MAX_ERROR_CHARACTERS).collect();
+            response.error = plan::secret::redact_response(&response.text).chars().take(MAX_ERROR_CHARACTERS).collect();
         }
     }
 

@@ -248,10 +248,11 @@ impl<'a> Exploration<'a> {
     fn open_folder(&self, plan: &BasePlan) -> Result<PathBuf, RunError> {
         let description = plan.description()?;
         let Some(folder) = &self.resume else {
-            let folder = run::Folder::create(&self.runs.join("explore"), &plan.name, self.source.seed.unwrap_or(1))?;
+            let searches = runner::folder::create_runs_subfolder(&self.runs, "explore")?;
+            let folder = run::Folder::create(&searches, &plan.name, self.source.seed.unwrap_or(1))?;
             folder.write(PLAN_FILE, description.as_bytes())?;
             folder.close();
-            fs::create_dir(folder.file("runs"))?;
+            runner::folder::create_runs_folder(&folder.file("runs"))?;
             return Ok(folder.path().into());
         };
         match fs::read_to_string(folder.join(PLAN_FILE)) {

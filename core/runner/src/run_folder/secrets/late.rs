@@ -8,13 +8,27 @@ use std::path::Path;
 use plan::secret::redact_file;
 
 use super::{has_placeholder, stored_settings};
-use crate::run_folder::folder::Folder;
+use crate::run_folder::folder::{Folder, node_logs};
 
 /// Whether a run of this stored plan may get secrets from its system. One that cannot be parsed may.
 pub fn may_learn_secrets(plan: &str) -> bool {
     let Some(settings) = stored_settings(plan) else { return true };
     let has_scenarios = settings.values().get("workload.kind").is_some_and(|kind| kind == workload::scenario::OBJECT);
     has_scenarios || settings.has("workload.scenario") || has_placeholder(&settings, &["init"])
+}
+
+/// Whether a node or a client has logged a registered secret. A log that is too long to search may have one.
+pub(crate) fn logs_have_secret(folder: &Folder) -> bool {
+    const MAX_SEARCHED_BYTES: u64 = 16 << 20;
+    let entries = |name| fs::read_dir(folder.file(name)).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut logs = entries("nodes").flat_map(|node| node_logs(&node.join("log"))).chain(entries("clients"));
+    logs.any(|log| match log.symlink_metadata() {
+        Ok(file) if file.len() > MAX_SEARCHED_BYTES => true,
+        Ok(file) if file.is_file() => {
+            fs::read(&log).is_ok_and(|bytes| super::is_private(&String::from_utf8_lossy(&bytes)))
+        }
+        _ => false,
+    })
 }
 
 /// Redacts our files again, now that all secrets are known, whichever code has written them. They

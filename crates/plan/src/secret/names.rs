@@ -1,0 +1,116 @@
+//! Decides by its name whether a header, field, variable or setting holds a secret.
+
+use std::path::Path;
+
+use super::is_distinctive;
+
+/// What a name says about its value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Secrecy {
+    /// Nothing: `EMAIL`.
+    Public,
+    /// The value only describes a secret: `token_type`, `DB_PASSWORD_FILE`.
+    Metadata,
+    /// It may be a credential or a setting: `AUTH`, `DESKTOP_SESSION`.
+    Possible,
+    /// The name mentions a credential: `SECRET_KEY_BASE`.
+    Likely,
+    /// The name ends in a credential: `DB_PASSWORD`, `refreshToken`.
+    Certain,
+}
+
+impl Secrecy {
+    pub(crate) fn from_name(name: &str) -> Secrecy {
+        // Parts count anywhere in a name, and words only between separators.
+        const CREDENTIAL_PARTS: [&str; 15] = [
+            "password",
+            "passwd",
+            "passwort",
+            "passphrase",
+            "passcode",
+            "userpass",
+            "secret",
+            "token",
+            "apikey",
+            "secretkey",
+            "secretaccesskey",
+            "privatekey",
+            "subscriptionkey",
+            "licensekey",
+            "cardnumber",
+        ];
+        const CREDENTIAL_WORDS: [&str; 7] = ["cvc", "cvv", "otp", "pass", "pin", "pw", "pwd"];
+        const POSSIBLE_PARTS: [&str; 5] = ["credential", "authorization", "cookie", "accesskey", "sessionid"];
+        const POSSIBLE_WORDS: [&str; 6] = ["auth", "bearer", "csrf", "jwt", "session", "sid"];
+        const METADATA_ENDINGS: &str = "address algorithm command count dir domain endpoint expiry file header host \
+            label length lifetime limit method mode name path policy port provider server service sock timeout ttl type";
+
+        // A tokenizer splits text for a language model.
+        let name = name.to_lowercase().replace("tokenizer", "");
+        let words = Vec::from_iter(name.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()));
+        let joined = words.concat();
+        let has_any = |parts: &[&str], whole_words: &[&str]| {
+            parts.iter().any(|part| joined.contains(part)) || words.iter().any(|word| whole_words.contains(word))
+        };
+        let has_credential = has_any(&CREDENTIAL_PARTS, &CREDENTIAL_WORDS);
+        if !has_credential && !has_any(&POSSIBLE_PARTS, &POSSIBLE_WORDS) {
+            Secrecy::Public
+        } else if METADATA_ENDINGS.split(' ').any(|ending| joined.ends_with(ending)) {
+            Secrecy::Metadata
+        } else if !has_credential {
+            Secrecy::Possible
+        } else if CREDENTIAL_PARTS.iter().any(|part| joined.ends_with(part))
+            || words.last().is_some_and(|word| CREDENTIAL_WORDS.contains(word))
+        {
+            Secrecy::Certain
+        } else {
+            Secrecy::Likely
+        }
+    }
+
+    /// Whether a value that nobody has declared as a secret is one. The less its name says, the more
+    /// it must look like one, because redacting `false` or `postgres` would garble a report.
+    pub(crate) fn is_confirmed_by(self, value: &str) -> bool {
+        const MIN_PASSWORD_BYTES: usize = 6;
+        match self {
+            Secrecy::Public | Secrecy::Metadata => false,
+            _ if is_path(value) => false,
+            Secrecy::Possible => looks_random(value),
+            _ if value.contains("://") => looks_random(value),
+            Secrecy::Likely => is_distinctive(value) || looks_random(value),
+            Secrecy::Certain => {
+                let has_letter = value.contains(char::is_alphabetic);
+                let has_other = value.contains(|c: char| !c.is_alphabetic());
+                is_distinctive(value) || (value.len() >= MIN_PASSWORD_BYTES && has_letter && has_other)
+            }
+        }
+    }
+}
+
+/// Whether a header, column, field or parameter with this name may hold a credential.
+pub fn is_secret_name(name: &str) -> bool {
+    Secrecy::from_name(name) != Secrecy::Public
+}
+
+/// Whether an environment variable or an option holds a secret. `STRIPE_KEY` does,
+/// unlike the `key` of a response, which is usually that of a store.
+pub(crate) fn variable_holds_secret(name: &str, value: &str) -> bool {
+    let is_key = name.to_lowercase().ends_with("_key") && looks_random(value) && !is_path(value);
+    is_key || Secrecy::from_name(name).is_confirmed_by(value)
+}
+
+/// `PWD` holds a path, but a key in Base64 may begin with a slash too.
+pub(crate) fn is_path(value: &str) -> bool {
+    let is_relative = ["./", "../", "~/"].iter().any(|start| value.starts_with(start));
+    is_relative || (value.starts_with('/') && (!looks_random(value) || Path::new(value).exists()))
+}
+
+/// Whether a value has a long word that mixes letters and digits, unlike `scram-sha-256` or `60000000ms`.
+pub(super) fn looks_random(value: &str) -> bool {
+    const MIN_WORD_BYTES: usize = 8;
+    let mut words = value.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| word.len() >= MIN_WORD_BYTES);
+    words.any(|word| {
+        let after_number = word.trim_start_matches(|c: char| c.is_ascii_digit());
+        after_number.contains(|c: char| c.is_ascii_digit())
+    })
+}
