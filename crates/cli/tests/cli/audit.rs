@@ -203,8 +203,13 @@ fn redis_with_certificates_and_acls_has_no_findings() {
 fn a_plain_run_stores_no_password_of_an_identity() {
     let bench = Bench::new();
     let identity = "security.access.identities.ops={ user = 'ops', password = 'not-for-reports' }";
-    let set = ["testbed=simulated", "phases.load=1s", "faults.at=[]", identity];
-    bench.assize(&with_settings(&["run", "raft-kv"], &set)).expect(0);
-    let stored = std::fs::read_to_string(bench.path("runs/latest/plan.toml")).expect("a plan");
-    assert!(stored.contains("[redacted]") && !stored.contains("not-for-reports"), "{stored}");
+    bench.write("plan.toml", &format!("extends = 'raft-kv'\n{identity}"));
+    let set = ["testbed=simulated", "phases.load=1s", "faults.at=[]"];
+    for (run, replacement) in
+        [(&["run", "plan.toml"][..], "[redacted]"), (&["run", "raft-kv", "--set", identity], "{env.ASSIZE_PASSWORD}")]
+    {
+        bench.assize(&with_settings(run, &set)).expect(0);
+        let stored = std::fs::read_to_string(bench.path("runs/latest/plan.toml")).expect("a plan");
+        assert!(stored.contains(replacement) && !stored.contains("not-for-reports"), "{stored}");
+    }
 }

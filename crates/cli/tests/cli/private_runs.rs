@@ -154,13 +154,13 @@ fn fields_of_responses_with_secret_names_are_redacted() {
     assert_no_leak(&bench, &output);
     assert!(read(&bench, "runs/latest/results.json").contains("refresh_token"));
 
-    let login = "[[workload.scenario]]\nname = 'login'\n[[workload.scenario.step]]\nrequest = 'POST /login'\n";
+    let login = "workload.kind = 'scenario'\n[[workload.scenario]]\nname = 'login'\n[[workload.scenario.step]]\nrequest = 'POST /login'\n";
     bench.write("plan.toml", &format!("{SYSTEM}{login}"));
     let output = bench.assize(&["try", "plan.toml"]).expect(0);
     assert!(output.out.contains(r#""refresh_token": "[redacted]", "token_type": "bearer""#), "{}", output.out);
     assert_no_leak(&bench, &output);
 
-    bench.write("plan.toml", &format!("{SYSTEM}{login}expect.json = {{ '/refresh_token' = 'none' }}\n"));
+    bench.write("plan.toml", &format!("{SYSTEM}{login}json = {{ '/refresh_token' = 'none' }}\n"));
     assert_no_leak(&bench, &bench.assize(&["run", "plan.toml"]).expect(1));
 }
 
@@ -192,6 +192,30 @@ serve(Memory)
     assert_eq!(options, format!(r#"[('dsn', "it's private"), ('password', '{SECRET}'), ('user', 'ann')]"#));
     assert!(arguments.contains("user=ann") && !arguments.contains(SECRET) && !arguments.contains("private"), "{seen}");
     assert_no_leak(&bench, &output);
+}
+
+#[test]
+#[ignore = "wall clock: cargo xtask test"]
+fn a_shared_program_gets_its_secrets_in_the_environment() {
+    testkit::require!(&["python3"]);
+    // The pipe keeps the shell alive, whose command line must not have the secret either.
+    let client = r#"
+        [client]
+        kind = "stdio"
+        shared = true
+        command = "cat | sh client.sh"
+        options = { acks = "all", sasl_jaas_config = 'Plain required password="{secret.a}";' }
+    "#;
+    let bench = with_server(client);
+    let script = r#"cat /proc/$$/cmdline /proc/$PPID/cmdline >arguments; echo "$ASSIZE_OPTION_1" >option
+        echo '{"outcome":"fail","error":"no such thing","id":0}'"#;
+    bench.write("client.sh", script);
+    bench.assize(&["try", "plan.toml", "--set=system.start_limit=2s"]);
+    let option = read(&bench, "option");
+    let password = option.strip_prefix("sasl_jaas_config=Plain required password=\"").expect(&option);
+    let arguments = read(&bench, "arguments");
+    assert!(arguments.contains("--option=acks=all") && arguments.contains("cat | sh"), "{arguments}");
+    assert!(!arguments.contains(&password[..32]), "{arguments}");
 }
 
 #[test]

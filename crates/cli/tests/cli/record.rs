@@ -28,7 +28,8 @@ fn the_requests_of_a_command_end_up_only_in_a_private_file() {
     let output = bench.assize(&[RECORD, &["--set=name=a b", "--", "python3", "record.py", "{addr}"]].concat());
     output.expect(0).says(&["3 requests (3 writes)", "assize explore plan.toml --har walk.har --set 'name=a b'"]);
     assert_eq!(bench.path("walk.har").metadata().expect("written").mode() & 0o777, 0o600);
-    assert_eq!(bench.path("runs").read_dir().expect("a folder").count(), 0);
+    let left = Vec::from_iter(bench.path("runs").read_dir().expect("a folder").flatten().map(|it| it.file_name()));
+    assert_eq!(left, [".gitignore"]);
 
     bench.assize(&[RECORD, &["--", "true"]].concat()).refuses(66, &["nothing was recorded"]);
     let entries = &read_json(&bench.path("walk.har"))["log"]["entries"];
