@@ -14,6 +14,7 @@
 
 use std::fs;
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -23,7 +24,10 @@ use report::Review;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// A run folder has this file if the run knew any secret.
+use super::privacy::PRIVATE_MODE;
+pub use super::privacy::{create_private_folder, create_runs_folder, create_runs_subfolder, private_ancestors};
+
+/// A run folder has this file if the run was given a secret, or has logged an inherited one.
 pub const SECRETS_MARKER: &str = "has-secrets";
 
 /// A run folder.
@@ -33,16 +37,16 @@ pub struct Folder {
 }
 
 impl Folder {
-    /// Makes a new folder under `runs` and points `latest` to it.
+    /// Makes a new private folder under `runs` and points `latest` to it.
     ///
     /// # Errors
     /// If the folder cannot be made; the error names it.
     pub fn create(runs: &Path, plan: &str, seed: u64) -> io::Result<Folder> {
-        fs::create_dir_all(runs).map_err(|error| with_path(error, runs))?;
+        create_runs_folder(runs)?;
         let base = format!("{}-{}-{}", timestamp(SystemTime::now()), file_name(plan), seed);
         let mut path = runs.join(&base);
         let mut copy = 1;
-        while let Err(error) = fs::create_dir(&path) {
+        while let Err(error) = create_private_folder(&path) {
             if error.kind() != io::ErrorKind::AlreadyExists {
                 return Err(with_path(error, &path));
             }
@@ -101,9 +105,9 @@ impl Folder {
         })
     }
 
-    /// If this process knows a secret, tells later ones that the nodes' files may have it.
+    /// If a plan or a response has had a secret, tells later ones that the nodes' files may have it.
     pub(crate) fn mark_secrets(&self) -> io::Result<()> {
-        let is_due = plan::secret::any_registered() && !self.file(SECRETS_MARKER).exists();
+        let is_due = plan::secret::any_declared() && !self.file(SECRETS_MARKER).exists();
         if is_due { self.write(SECRETS_MARKER, b"") } else { Ok(()) }
     }
 
@@ -173,8 +177,10 @@ impl Folder {
         ))
     }
 
-    /// Marks the run as over by removing `owner`, the file with its process id.
+    /// Marks the run as over by removing `owner`, the file with its process id. The users of its
+    /// nodes can no longer enter the folder.
     pub fn close(&self) {
+        let _ = fs::set_permissions(&self.path, fs::Permissions::from_mode(PRIVATE_MODE));
         let _ = fs::remove_file(self.file("owner"));
     }
 }
