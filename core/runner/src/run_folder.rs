@@ -21,6 +21,7 @@ pub(crate) mod move_record;
 pub(crate) mod node_text;
 pub(crate) mod origin;
 pub(crate) mod output_line;
+mod privacy;
 pub mod prune;
 pub mod record;
 pub(crate) mod scrapes;

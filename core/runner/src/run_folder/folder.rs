@@ -14,6 +14,7 @@
 
 use std::fs;
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -22,6 +23,9 @@ use plan::secret::redact_file;
 use report::Review;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+
+use super::privacy::PRIVATE_MODE;
+pub use super::privacy::{create_private_folder, create_runs_folder};
 
 /// A run folder has this file if the run knew any secret.
 pub const SECRETS_MARKER: &str = "has-secrets";
@@ -33,16 +37,16 @@ pub struct Folder {
 }
 
 impl Folder {
-    /// Makes a new folder under `runs` and points `latest` to it.
+    /// Makes a new private folder under `runs` and points `latest` to it.
     ///
     /// # Errors
     /// If the folder cannot be made; the error names it.
     pub fn create(runs: &Path, plan: &str, seed: u64) -> io::Result<Folder> {
-        fs::create_dir_all(runs).map_err(|error| with_path(error, runs))?;
+        create_runs_folder(runs)?;
         let base = format!("{}-{}-{}", timestamp(SystemTime::now()), file_name(plan), seed);
         let mut path = runs.join(&base);
         let mut copy = 1;
-        while let Err(error) = fs::create_dir(&path) {
+        while let Err(error) = create_private_folder(&path) {
             if error.kind() != io::ErrorKind::AlreadyExists {
                 return Err(with_path(error, &path));
             }
@@ -173,8 +177,10 @@ impl Folder {
         ))
     }
 
-    /// Marks the run as over by removing `owner`, the file with its process id.
+    /// Marks the run as over by removing `owner`, the file with its process id. The users of its
+    /// nodes can no longer enter the folder.
     pub fn close(&self) {
+        let _ = fs::set_permissions(&self.path, fs::Permissions::from_mode(PRIVATE_MODE));
         let _ = fs::remove_file(self.file("owner"));
     }
 }
