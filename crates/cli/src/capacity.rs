@@ -18,6 +18,7 @@ use crate::over::Over;
 use crate::run::plan_text;
 
 mod curve;
+mod plan_file;
 mod recording;
 mod visit_plan;
 
@@ -63,26 +64,50 @@ pub fn command(plan: &str, options: &CapacityOptions) -> CliResult {
     let mut request = CapacityRequest::read(options, &stop).map_err(usage)?;
     let recorded = options.har.as_ref().map(|har| RecordedLoad::learn(plan, har, &request)).transpose()?;
     request.plan = match &recorded {
-        Some(recorded) => recorded.save(request.from)?,
+        Some(recorded) => recorded.plan(request.from)?,
         None => plan_text(plan).map(|(name, text)| PlanText::new(name, text).with(options.set.iter().cloned()))?,
     };
     request.visit = recorded.as_ref().map(|recorded| recorded.visit);
     crate::run::show_chosen_addresses(&[&request.plan]);
     if let Some(over) = &over {
-        return Ok(curve::command(over, &request));
+        let (exit, searches) = curve::command(over, &request);
+        // The saved plan lacks the setting that was varied, so it gets the lowest rate.
+        let rates = searches.iter().filter_map(safe_rate);
+        let saved = save_plan(recorded, rates.reduce(f64::min).filter(|_| !stop.is_set()))?;
+        saved.iter().for_each(|file| request.print_line(&format!("{:<LABEL_WIDTH$}{file}", "plan")));
+        return Ok(exit);
     }
     let mut runner = CapacityRunner::prepare(&request, None)?;
     request.print_line(&runner.head());
     let (search, outcome) = runner.search();
+    let is_complete = outcome.is_ok() && !stop.is_set();
+    let rate = if runner.refused.is_none() { safe_rate(&search) } else { lowest_rate(&search).map(half) };
+    let saved = save_plan(recorded, rate.filter(|_| is_complete));
     // The rates that were measured before an error are still reported.
     if outcome.is_ok() || !search.attempts().is_empty() {
-        runner.print_result(&search);
+        runner.print_result(&search, saved.as_ref().ok().and_then(Option::as_deref));
     }
     outcome?;
-    if let Some(recorded) = recorded {
-        recorded.save(search.found().passed.filter(|_| runner.refused.is_none()))?;
-    }
+    saved?;
     Ok(runner.exit(&search))
+}
+
+/// Returns the name of the file, if the load is a recording's and has a rate.
+fn save_plan(recorded: Option<RecordedLoad>, rate: Option<f64>) -> CliResult<Option<String>> {
+    recorded.zip(rate).map(|(recorded, rate)| recorded.save(rate)).transpose()
+}
+
+/// The rate that has passed, or else one below all that were tried.
+fn safe_rate(search: &CapacitySearch) -> Option<f64> {
+    search.found().passed.or(lowest_rate(search).map(half))
+}
+
+fn lowest_rate(search: &CapacitySearch) -> Option<f64> {
+    search.attempts().iter().map(|attempt| attempt.rate).reduce(f64::min)
+}
+
+fn half(rate: f64) -> f64 {
+    rate / 2.0
 }
 
 /// The validated command line, and the plan.
@@ -204,10 +229,12 @@ impl<'a> CapacityRunner<'a> {
         format!("{}: {}{defaults}{visit}\n", self.request.plan.name, objectives.join(", "))
     }
 
-    fn print_result(&self, search: &CapacitySearch) {
+    fn print_result(&self, search: &CapacitySearch, saved_plan: Option<&str>) {
         let found = search.found();
         if self.request.options.json {
-            println!("{}", self.json(search, &found));
+            let mut json = self.json(search, &found);
+            saved_plan.into_iter().for_each(|file| json["plan"] = file.into());
+            println!("{json}");
         } else {
             println!();
             match &self.refused {
@@ -215,7 +242,7 @@ impl<'a> CapacityRunner<'a> {
                 None => self.rows(search, &found).into_iter().for_each(|(label, text)| print_row(label, &[text])),
             }
             self.print_bottleneck();
-            self.request.visit.iter().for_each(|_| println!("{:<LABEL_WIDTH$}{}", "plan", self.request.plan.name));
+            saved_plan.iter().for_each(|file| println!("{:<LABEL_WIDTH$}{file}", "plan"));
         }
     }
 

@@ -61,6 +61,7 @@ mod replay;
 mod run;
 mod runs;
 mod schema;
+mod secret_files;
 mod serve;
 mod sim;
 mod status_line;

@@ -52,15 +52,27 @@ impl SchemaKind {
         }
     }
 
-    /// Creates a file with the line that points editors to its schema, and the schema beside it.
+    /// Creates a file with the line that points editors to its schema, and the schema beside it unless
+    /// that exists.
     pub(crate) fn create(self, file: &Path, text: &str) -> Result<(), CliError> {
         crate::new::create(file, format!("#:schema ./{}\n{text}", self.file_name()))?;
-        self.write(file.parent().unwrap_or(Path::new("")))
+        let schema = file.with_file_name(self.file_name());
+        let Ok(existing) = std::fs::read(&schema) else { return crate::new::create(&schema, self.text()) };
+        if existing != self.text().as_bytes() {
+            let folder = Path::new(".").join(file.parent().unwrap_or(Path::new("")));
+            let command = format!("assize new schema {}", runner::folder::shell_word(&folder.to_string_lossy()));
+            eprintln!("note: {} is edited or from another release; `{command}` replaces it", schema.display());
+        }
+        Ok(())
     }
 
     /// Writes the schema into a folder, over that of another release.
     pub(crate) fn write(self, folder: &Path) -> Result<(), CliError> {
-        write_file(&folder.join(self.file_name()), format!("{:#}\n", schema(&self.sections())))
+        write_file(&folder.join(self.file_name()), self.text())
+    }
+
+    fn text(self) -> String {
+        format!("{:#}\n", schema(&self.sections()))
     }
 
     fn sections(self) -> Vec<Section> {

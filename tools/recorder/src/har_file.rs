@@ -17,7 +17,7 @@ const END: &str = "\n]}}\n";
 pub(crate) struct HarFile {
     path: PathBuf,
     hidden_path: PathBuf,
-    /// `None` before the first entry. Until then, an earlier recording stays.
+    /// `None` before the first entry.
     visible: Option<File>,
     hidden: File,
     /// Where `END` begins.
@@ -26,9 +26,9 @@ pub(crate) struct HarFile {
 
 impl HarFile {
     pub fn create(path: &Path) -> io::Result<HarFile> {
-        let path = path.canonicalize().or_else(|_| std::path::absolute(path))?;
-        if path.exists() && !(path.is_file() && path.extension().is_some_and(|it| it == "har")) {
-            return Err(io::Error::other("it exists, and only a file that ends in `.har` is replaced"));
+        let path = std::path::absolute(path)?;
+        if path.symlink_metadata().is_ok() {
+            return Err(io::ErrorKind::AlreadyExists.into());
         }
         // With the same ending, `*.har` in `.gitignore` also covers a copy that `kill -9` has left.
         let mut hidden_name = OsString::from(".part.");

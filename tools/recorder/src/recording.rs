@@ -35,15 +35,15 @@ struct RecordingState {
     warnings: Vec<String>,
     /// The protocols that were passed on unread, each with its service.
     unread: BTreeSet<(&'static str, String)>,
-    /// Their entries wait for the first request, so that they alone replace no earlier recording.
+    /// Their entries wait for the first request, so that they alone make no file.
     waiting: Vec<Value>,
 }
 
 impl Recording {
-    /// A recording that stops before it exceeds `max_bytes`. Its first entry replaces an existing file.
+    /// A recording that stops before it exceeds `max_bytes`. Its first entry creates the file.
     ///
     /// # Errors
-    /// If the file cannot be written, or must not be replaced.
+    /// If the file exists, or cannot be written.
     pub fn create(path: &Path, max_bytes: usize) -> io::Result<Recording> {
         let file = Some(HarFile::create(path)?);
         let state = RecordingState { file, max_bytes, ..RecordingState::default() };

@@ -67,4 +67,5 @@ fn the_file_is_always_valid_and_stops_at_its_limit() {
     assert!(recording.counts().requests > 2);
     assert_eq!(recording.take_warnings().len(), 1);
     assert_eq!(folder.path().read_dir().unwrap().count(), 1);
+    assert!(Recording::create(&path, 2000).is_err(), "a finished recording stays");
 }

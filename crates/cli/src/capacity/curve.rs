@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::ops::RangeInclusive;
 
 use base::Seed;
-use measure::capacity::Capacity;
+use measure::capacity::{Capacity, CapacitySearch};
 use measure::scalability::{MIN_SIZES, ScalabilityFit, ScalabilityPeak};
 
 use super::{CapacityRequest, CapacityRunner, bracket, show_rate};
@@ -19,14 +19,15 @@ struct CurvePoint<'a> {
     json: serde_json::Value,
 }
 
-/// Searches at each value, and draws the curve.
-pub fn command(over: &Over, request: &CapacityRequest<'_>) -> Exit {
+/// Searches at each value, and draws the curve. Also returns the searches that have ended without an error.
+pub fn command(over: &Over, request: &CapacityRequest<'_>) -> (Exit, Vec<CapacitySearch>) {
     // All values are validated before the first one runs.
     let prepared = over.values.iter().map(|value| CapacityRunner::prepare(request, Some((&over.key, value))));
     let runners: Vec<CapacityRunner> = match prepared.collect() {
         Ok(runners) => runners,
-        Err(error) => return failed(&error),
+        Err(error) => return (failed(&error), Vec::new()),
     };
+    let mut searches = Vec::new();
     let (mut points, mut exit): (Vec<CurvePoint>, _) = (Vec::new(), Exit::Success);
     for (value, mut runner) in over.values.iter().zip(runners) {
         // Start near the capacity at the previous value, which is probably similar.
@@ -46,13 +47,14 @@ pub fn command(over: &Over, request: &CapacityRequest<'_>) -> Exit {
             exit = failed(&error);
             break;
         }
+        searches.push(search);
     }
     let fit = fit(&points);
     match request.options.json {
         true => println!("{}", json(over, &points, fit.as_ref())),
         false => print!("{}{}", curve(over, &points), law(fit.as_ref())),
     }
-    exit
+    (exit, searches)
 }
 
 /// Fits the scalability law, if there are enough values and all are numbers.

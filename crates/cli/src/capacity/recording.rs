@@ -10,6 +10,7 @@ use run::{PlanText, RunSeries};
 
 use super::CapacityRequest;
 use super::visit_plan::VisitPlan;
+use crate::arguments::Setting;
 use crate::exit::{CliError, CliResult, Exit};
 use crate::explore::har::full_path;
 use crate::trial::printable;
@@ -34,7 +35,7 @@ impl RecordedLoad {
     pub fn learn(target: &str, har: &str, request: &CapacityRequest<'_>) -> CliResult<RecordedLoad> {
         VisitPlan::refuse_url(target)?;
         let visit = explore::recorded_visit(&full_path(har)?).map_err(|why| Exit::BadData.error(why))?;
-        let plan = VisitPlan::new(target, har, &visit, &request.options.set)?;
+        let plan = VisitPlan::new(target, har, &visit, request.options)?;
         visit.omissions().iter().for_each(|note| eprintln!("warning: the visits leave out {}", note.message));
         let options = request.options;
         let series = RunSeries::new(options.seed.unwrap_or(1), &options.runs, request.stop);
@@ -62,14 +63,23 @@ impl RecordedLoad {
         })
     }
 
-    /// Writes the plan with this rate, or with the first one of the search.
-    pub fn save(&self, rate: Option<f64>) -> CliResult<PlanText> {
-        let rate = rate.unwrap_or(self.visit.first_rate());
+    /// The plan with this rate, or with the first one of the search.
+    pub fn plan(&self, rate: Option<f64>) -> CliResult<PlanText> {
+        self.plan.for_search(&self.workload, &self.settings(rate.unwrap_or(self.visit.first_rate())))
+    }
+
+    /// Writes the plan with this rate, and returns the name of its file.
+    pub fn save(self, rate: f64) -> CliResult<String> {
+        let set = self.settings(rate);
+        self.plan.save(&self.workload, &set)
+    }
+
+    fn settings(&self, rate: f64) -> Vec<Setting> {
         // The users suffice for a higher rate too.
         let mut set = Vec::from(self.visit.settings(2.0 * rate));
         set.push(("load.rate".into(), format!("{rate}/s")));
         set.push(("phases.load".into(), format!("{}s", self.visit.confirmation().as_secs().max(1))));
-        self.plan.save(&self.workload, &set)
+        set
     }
 }
 

@@ -1,8 +1,5 @@
 //! The plan of a load from a recording: the system of a Compose file or of a plan, without a route out.
 
-use std::fs::{self, OpenOptions};
-use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use compose_system::ComposeSystem;
@@ -11,16 +8,17 @@ use plan::Document;
 use plan::toml_text::{list, string};
 use run::{PlanText, RunError, RunPlan};
 
+use super::CapacityOptions;
+use super::plan_file::PlanFile;
 use crate::arguments::Setting;
-use crate::exit::{CliResult, Exit, unwritable, usage};
+use crate::exit::{CliResult, Exit, usage};
 use crate::explore::har::published_port;
+use crate::secret_files::SecretFile;
 use crate::test_command::{from_compose_file, is_compose_file};
 
 const RUNNING_SERVER: &str = "a recording is never replayed on a running server: a thousand visits might send real mail \
     or payments. Give a Compose file or a plan that starts the application. For a server that you may load, make a plan \
     with `assize import FILE.har`, read it, and give that to `assize capacity`";
-/// A file that begins otherwise is the user's, and stays.
-const FIRST_LINE: &str = "# Written by `assize capacity`, which replaces this file unless you remove this line.\n";
 
 /// The visits take the place of these parts of a plan.
 const REPLACED: [&str; 10] =
@@ -31,8 +29,9 @@ const USUAL_LATENCY: (&str, &str) = ("objectives.p95", "1s");
 const USUAL_ERRORS: (&str, &str) = ("objectives.error_share", "1%");
 
 pub(super) struct VisitPlan {
-    /// In the current folder, so that paths stay as they were typed.
-    file: String,
+    file: PlanFile,
+    /// The passwords of the recording. The file stays only if the plan is saved.
+    secrets: Option<SecretFile>,
     /// `extends` and `remove`, if the system is a plan's.
     base: String,
     /// The name, and the system of a Compose file.
@@ -47,14 +46,16 @@ impl VisitPlan {
         if target.contains("://") { Err(usage(RUNNING_SERVER)) } else { Ok(()) }
     }
 
-    pub fn new(target: &str, har: &str, visit: &RecordedVisit, user_set: &[Setting]) -> CliResult<VisitPlan> {
-        let stem = free_stem(har);
+    pub fn new(target: &str, har: &str, visit: &RecordedVisit, options: &CapacityOptions) -> CliResult<VisitPlan> {
+        let stem = format!("{}-load", Path::new(har).file_stem().unwrap_or_default().to_string_lossy());
+        let user_set = &options.set;
         let mut plan = VisitPlan {
-            file: format!("{stem}.toml"),
+            file: PlanFile::new(&stem, target),
+            secrets: None,
             base: String::new(),
             system: String::new(),
             set: Vec::new(),
-            user_set: user_set.into(),
+            user_set: user_set.clone(),
         };
         let mut objectives = Vec::from_iter(user_set.iter().map(|(key, _)| key.clone()));
         if is_compose_file(target) {
@@ -67,7 +68,7 @@ impl VisitPlan {
         plan.add(Some(USUAL_LATENCY).filter(|_| !objectives.iter().any(|key| is_latency(key))));
         plan.add(Some(USUAL_ERRORS).filter(|(usual, _)| !objectives.iter().any(|key| key == usual)));
         let recorded = visit.workload(&VisitChanges::default());
-        plan.add_credentials(&format!("{stem}.secrets.jsonl"), &recorded.credentials)?;
+        plan.add_credentials(&options.runs, &format!("{stem}.secrets.jsonl"), &recorded.credentials)?;
 
         let read = |plan: &VisitPlan| CliResult::Ok(plan.with(&recorded.workload)?.read(1)?);
         plan.isolate(&read(&plan)?, har)?;
@@ -98,16 +99,15 @@ impl VisitPlan {
     }
 
     /// The passwords of the recording go into a file that only the user can read.
-    fn add_credentials(&mut self, file: &str, credentials: &[(String, String)]) -> CliResult<()> {
+    fn add_credentials(&mut self, runs: &Path, name: &str, credentials: &[(String, String)]) -> CliResult<()> {
         if credentials.is_empty() {
             return Ok(());
         }
         let row = serde_json::Value::from_iter(credentials.iter().cloned());
-        let _ = fs::remove_file(file);
-        let created = OpenOptions::new().write(true).create_new(true).mode(0o600).open(file);
-        created.and_then(|mut out| writeln!(out, "{row}")).map_err(|error| unwritable(Path::new(file), error))?;
+        let secrets = self.secrets.insert(SecretFile::write(runs, name, &format!("{row}\n"))?);
+        let file = secrets.path().display().to_string();
         let columns = Vec::from_iter(credentials.iter().map(|(name, _)| name));
-        let data = format!("{{ file = {}, share = true, secret = {} }}", string(file), list(&columns));
+        let data = format!("{{ file = {}, share = true, secret = {} }}", string(&file), list(&columns));
         self.add([("workload.data.recorded", &*data)]);
         Ok(())
     }
@@ -131,22 +131,27 @@ impl VisitPlan {
     }
 
     pub fn with(&self, workload: &str) -> CliResult<PlanText> {
-        Ok(PlanText::new(self.file.clone(), self.text(workload, &[])?))
+        Ok(PlanText::new(self.file.free_name(), self.text(workload, &[])?))
     }
 
-    pub fn save(&self, workload: &str, set: &[Setting]) -> CliResult<PlanText> {
-        let text = self.text(workload, set)?;
-        fs::write(&self.file, &text).map_err(|error| unwritable(Path::new(&self.file), error))?;
+    pub fn for_search(&self, workload: &str, set: &[Setting]) -> CliResult<PlanText> {
         // As overrides, the user's settings also win over those of the search.
-        Ok(PlanText::new(self.file.clone(), text).with(self.user_set.iter().cloned()))
+        Ok(PlanText::new(self.file.free_name(), self.text(workload, set)?).with(self.user_set.iter().cloned()))
+    }
+
+    /// Returns the name of the file.
+    pub fn save(self, workload: &str, set: &[Setting]) -> CliResult<String> {
+        let name = self.file.write(&self.text(workload, set)?)?;
+        self.secrets.into_iter().for_each(SecretFile::keep);
+        Ok(name)
     }
 
     fn text(&self, workload: &str, set: &[Setting]) -> CliResult<String> {
-        let mut document =
-            Document::parse(&self.file, &format!("{}{workload}", self.system)).map_err(RunError::Plan)?;
+        let text = format!("{}{workload}", self.system);
+        let mut document = Document::parse(&self.file.free_name(), &text).map_err(RunError::Plan)?;
         let mut all = self.set.iter().chain(set).chain(&self.user_set);
         all.try_for_each(|(key, value)| document.set(key, value)).map_err(RunError::Plan)?;
-        Ok(format!("{FIRST_LINE}{}{}", self.base, document.effective()))
+        Ok(format!("{}{}", self.base, document.effective()))
     }
 }
 
@@ -159,15 +164,4 @@ fn has_no_route_out(plan: &RunPlan) -> bool {
         Some(system) => system.is_offline,
         None => plan.testbed == "namespaces",
     }
-}
-
-/// `walk-load` for `walk.har`, or with a number if that plan is the user's.
-fn free_stem(har: &str) -> String {
-    let stem = format!("{}-load", Path::new(har).file_stem().unwrap_or_default().to_string_lossy());
-    let is_free = |stem: &String| {
-        let file = format!("{stem}.toml");
-        !Path::new(&file).exists() || fs::read_to_string(file).is_ok_and(|text| text.starts_with(FIRST_LINE))
-    };
-    let numbered = (2..).map(|number| format!("{stem}-{number}"));
-    std::iter::once(stem.clone()).chain(numbered).find(is_free).expect("numbers never run out")
 }

@@ -8,6 +8,7 @@ use recorder::{Recording, RecordingCounts};
 use run::{Event, PlanSource, RunError, RunPlan, RunRequest, Stop};
 use runner::folder::shell_word;
 
+use self::destination::RecordingDestination;
 use self::ports::RecorderPorts;
 use self::session::RecordingSession;
 use super::RunOptions;
@@ -16,6 +17,7 @@ use crate::arguments::Setting;
 use crate::exit::{CliResult, Exit, stop_on_signals, unwritable, usage};
 use crate::test_command::{TEST_NAME, plan_for, shell_line};
 
+mod destination;
 mod outside_stores;
 mod ports;
 mod session;
@@ -49,7 +51,9 @@ pub fn record(
     let (mut plan, ports) = plan_with_ports(target, words, options)?;
     outside_stores::confirm(&plan)?;
     let stop = stop_on_signals()?;
-    let recording = Recording::create(har, import::MAX_INPUT_BYTES).map_err(|error| unwritable(har, error))?;
+    let destination = RecordingDestination::new(har, &options.runs)?;
+    let draft = destination.draft();
+    let recording = Recording::create(draft, import::MAX_INPUT_BYTES).map_err(|error| unwritable(draft, error))?;
     let command = (!words.is_empty()).then(|| ForegroundCommand::new(words, TEST_NAME, options));
     command.iter().try_for_each(|command| command.check(&plan))?;
     let url = ports.main_url();
@@ -58,15 +62,22 @@ pub fn record(
 
     let outcome = execute(plan, &options.runs, &stop, &recording);
     let counts = recording.counts();
+    let is_interrupted = matches!(outcome, Err(RunError::Interrupted { .. })) && session.has_begun();
+    // Ctrl-C is the normal end only if the user clicks.
+    let has_ended_well = session.has_succeeded() || (words.is_empty() && stop.is_set());
+    let is_complete = has_ended_well && (outcome.is_ok() || is_interrupted);
+    let file = if is_complete { har } else { draft };
     if counts.requests > 0 {
+        let earlier = destination.finish(is_complete)?.map(|note| note + "\n").unwrap_or_default();
         let recorded = format!(
-            "recorded {} in {}\nit holds the passwords and cookies that were sent, so only you can read it",
+            "{earlier}recorded {} in {}\nit holds the passwords and cookies that were sent, so only you can read it",
             describe(counts),
-            har.display()
+            file.display()
         );
         match next {
             AfterRecording::NameSearch => {
-                let [explore, capacity] = ["explore", "capacity"].map(|it| next_command(it, target, har, &options.set));
+                let [explore, capacity] =
+                    ["explore", "capacity"].map(|it| next_command(it, target, file, &options.set));
                 println!("{recorded}\nnext: {explore}\n  or: {capacity}");
             }
             AfterRecording::Search => eprintln!("{recorded}"),
@@ -74,7 +85,7 @@ pub fn record(
     }
     match outcome {
         Ok(results) => super::show_node_exit(&results),
-        Err(RunError::Interrupted { .. }) if session.has_begun() => {}
+        Err(_) if is_interrupted => {}
         Err(error) => return Err(error.into()),
     }
     if counts.requests == 0 {
@@ -88,9 +99,12 @@ pub fn record(
         let reason = if words.is_empty() { "the run has ended early" } else { "the command has failed" };
         let mut message = format!("{reason}, so the recording may be incomplete");
         if next == AfterRecording::Search {
-            message += &format!("\nto search it all the same: {}", next_command("explore", target, har, &options.set));
+            message += &format!("\nto search it all the same: {}", next_command("explore", target, file, &options.set));
         }
         return Err(Exit::Invalid.error(message));
+    }
+    if file != har {
+        return Err(Exit::Interrupted.error("the command was interrupted, so the recording may be incomplete"));
     }
     Ok(stop)
 }

@@ -28,7 +28,12 @@ fn the_requests_of_a_command_end_up_only_in_a_private_file() {
     let output = bench.assize(&[RECORD, &["--set=name=a b", "--", "python3", "record.py", "{addr}"]].concat());
     output.expect(0).says(&["3 requests (3 writes)", "assize explore plan.toml --har walk.har --set 'name=a b'"]);
     assert_eq!(bench.path("walk.har").metadata().expect("written").mode() & 0o777, 0o600);
-    assert_eq!(bench.path("runs").read_dir().expect("a folder").count(), 0);
+    assert_eq!(std::fs::read_to_string(bench.path("runs/.secrets/walk.replaced.har")).expect("it is kept"), "old");
+    let with_password =
+        Command::new("grep").args(["-rl", "hunter2"]).arg(bench.path("runs")).output().expect("it runs");
+    assert_eq!(with_password.status.code(), Some(1), "{with_password:?}");
+    let mut in_runs = bench.path("runs").read_dir().expect("a folder").flatten();
+    assert!(in_runs.all(|entry| entry.file_name().to_string_lossy().starts_with('.')), "the run folder stays");
 
     bench.assize(&[RECORD, &["--", "true"]].concat()).refuses(66, &["nothing was recorded"]);
     let entries = &read_json(&bench.path("walk.har"))["log"]["entries"];
@@ -72,4 +77,31 @@ fn ctrl_c_is_the_normal_end_of_a_recording() {
     kill_process(Pid::from_child(&assize), Signal::INT).expect("our child");
     CommandOutput::of(assize.wait_with_output().expect("our child")).expect(0).says(&["1 request (0 writes)"]);
     assert!(response.is_ok_and(|length| length > 0));
+}
+
+#[test]
+#[ignore = "needs python3: cargo xtask test"]
+fn a_recording_that_does_not_end_well_leaves_the_earlier_one() {
+    testkit::require!(&["python3"]);
+    let bench = bench_with_old_recording();
+    let earlier = || std::fs::read_to_string(bench.path("walk.har")).expect("it stays");
+    let failed = bench.assize(&[RECORD, &["--", "sh", "-c", "python3 record.py {addr}; exit 3"]].concat());
+    failed.expect(1).says(&["walk.har stays as it was", "3 requests (3 writes) in runs/.secrets/walk.incomplete.har"]);
+    assert_eq!(earlier(), "old");
+    assert_eq!(
+        read_json(&bench.path("runs/.secrets/walk.incomplete.har"))["log"]["entries"][2]["response"]["status"],
+        200
+    );
+
+    let waits = [RECORD, &["--", "sh", "-c", "python3 record.py {addr}; echo sent; exec sleep 20"]].concat();
+    for (signal, code) in [(Signal::INT, Some(130)), (Signal::KILL, None)] {
+        let mut assize = bench.command(&waits).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it starts");
+        let mut lines = BufReader::new(assize.stdout.take().expect("piped")).lines().map_while(Result::ok);
+        let has_sent = lines.any(|line| line == "sent");
+        kill_process(Pid::from_child(&assize), signal).expect("our child");
+        assert_eq!(assize.wait().expect("our child").code(), code);
+        assert!(has_sent);
+        assert_eq!(earlier(), "old");
+    }
+    bench.assize(&["clean"]).expect(0);
 }

@@ -93,3 +93,11 @@ fn an_example_brings_the_examples_that_it_uses() {
     bench.assize(&["new", "example", "checkout"]).expect(0).says(&["assize explore checkout/plan.toml"]);
     assert!(rustix::fs::access(bench.path("compose/import-image.sh"), rustix::fs::Access::EXEC_OK).is_ok());
 }
+
+#[test]
+fn a_new_plan_leaves_an_edited_schema() {
+    let bench = Bench::new();
+    bench.write("assize-plan.schema.json", "mine");
+    bench.assize(&["new", "plan", "first"]).expect(0).says(&["assize new schema"]);
+    assert_eq!(std::fs::read_to_string(bench.path("assize-plan.schema.json")).unwrap(), "mine");
+}

@@ -1,9 +1,12 @@
 //! Tests `assize capacity --har`.
 
+use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
+use std::process::Stdio;
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::bench::{Bench, CommandOutput};
@@ -13,6 +16,7 @@ const PLAN: &str = "
 testbed = 'loopback'
 system = { kind = 'command', nodes = 1, start = '/usr/bin/python3 -S shop.py serve {ip} {port}' }";
 const PASSWORD: &str = "correct-horse-7";
+const SECRETS: &str = "runs/.secrets/walk-load.secrets.jsonl";
 
 fn record(bench: &Bench, system: &str) {
     bench.write("shop.py", include_str!("shop.py"));
@@ -38,7 +42,7 @@ fn new_users_meet_the_limit_of_a_till_and_the_plan_is_saved() {
 
     let saved = std::fs::read_to_string(bench.path("walk-load.toml")).unwrap();
     assert!(saved.contains(&format!("{rate}/s")) && !saved.contains(PASSWORD), "{saved}");
-    assert_eq!(bench.path("walk-load.secrets.jsonl").metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    assert_eq!(bench.path(SECRETS).metadata().unwrap().permissions().mode() & 0o777, 0o600);
     bench
         .assize(&["run", "walk-load.toml", "--set=load.rate=5/s", "--set=phases.load=1s"])
         .says(&["0 failed, 0 timed out"]);
@@ -55,17 +59,59 @@ fn stock_that_runs_out_is_no_capacity() {
     bench.write("plan.toml", PLAN);
     record(&bench, "plan.toml");
     let with_stock = |stock| capacity(&bench, "plan.toml", &["--from=10/s", stock]);
+    with_stock("--set=system.env.STOCK=1").refuses(2, &["works only once", "POST /buy", "Add more"]);
+    assert!(!bench.path(SECRETS).exists() && !bench.path("walk-load.secrets.jsonl").exists());
     with_stock("--set=system.env.STOCK=4").expect(2).says(&[
         "fresh in each visit: `email`",
         "no capacity",
         "POST /buy",
     ]);
-    with_stock("--set=system.env.STOCK=1").refuses(2, &["works only once", "POST /buy", "Add more"]);
     with_stock("--set=testbed=loopback").refuses(64, &["no route out"]);
+    assert!(bench.path(SECRETS).exists(), "the saved plan needs it");
     bench.write("running.toml", "system.endpoints = ['127.0.0.1:1']");
     for target in ["running.toml", "http://127.0.0.1:1"] {
         capacity(&bench, target, &[]).refuses(64, &["running server", "assize import"]);
     }
+}
+
+/// No rate meets this objective, so a search ends soon.
+const HOPELESS: &[&str] = &["--from=2/s", "--to=2/s", "--set=objectives.p95=1ms"];
+
+#[test]
+#[ignore = "wall clock: cargo xtask test"]
+fn only_an_unedited_plan_is_replaced() {
+    testkit::require!(&["/usr/bin/python3"], root = true);
+    let bench = Bench::new();
+    let read = |name| std::fs::read_to_string(bench.path(name)).unwrap();
+    bench.write("plan.toml", PLAN);
+    record(&bench, "plan.toml");
+    capacity(&bench, "plan.toml", HOPELESS).says(&["2/s  failed", "plan         walk-load.toml"]);
+    assert!(!read("walk-load.toml").contains("rate = \"2/s\""), "it has a failed rate");
+    capacity(&bench, "plan.toml", &[HOPELESS, &["--set=name=second"]].concat());
+    assert!(read("walk-load.toml").contains("second") && !bench.path("walk-load-2.toml").exists());
+
+    let edited = read("walk-load.toml") + "# mine\n";
+    bench.write("walk-load.toml", &edited);
+    capacity(&bench, "plan.toml", HOPELESS).says(&["plan         walk-load-2.toml"]);
+    assert_eq!(read("walk-load.toml"), edited);
+    bench.assize(&["try", "walk-load.toml"]).expect(0);
+}
+
+#[test]
+#[ignore = "wall clock: cargo xtask test"]
+fn an_interrupted_search_writes_no_plan() {
+    testkit::require!(&["/usr/bin/python3"], root = true);
+    let bench = Bench::new();
+    bench.write("plan.toml", PLAN);
+    record(&bench, "plan.toml");
+    let mut command = bench.command(&["capacity", "plan.toml", "--har=walk.har", "--each=200ms", "--from=16/s"]);
+    let mut assize = command.arg("--set=objectives.p95=1ms").stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(assize.stdout.take().unwrap()).lines().map_while(Result::ok);
+    let has_begun = lines.any(|line| line.contains("16/s"));
+    kill_process(Pid::from_child(&assize), Signal::INT).unwrap();
+    assert_eq!(assize.wait().unwrap().code(), Some(130));
+    assert!(has_begun);
+    assert!(!bench.path("walk-load.toml").exists() && !bench.path(SECRETS).exists());
 }
 
 #[test]
