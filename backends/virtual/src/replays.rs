@@ -4,7 +4,7 @@ use compose_system::ComposeSystem;
 use runner::RunPlan;
 
 pub(crate) fn has_recording(plan: &RunPlan) -> bool {
-    plan.settings.has("api.har")
+    plan.settings.has("api.har") || plan.settings.has("api.recording")
 }
 
 /// Whether a fixture or a job may put keys into a Redis, which a saved start would lose. That is a guess: the

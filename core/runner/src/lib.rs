@@ -84,5 +84,5 @@ pub use run_folder::scrapes::ScrapedValue;
 pub use run_folder::{calls, folder, prune, record, secrets};
 pub use running::execute::{RunRequest, execute, execute_on};
 pub use running::phases::PhaseRunner;
-pub use running::{seeds, snapshot, trial};
+pub use running::{remote_writes, seeds, snapshot, trial};
 pub use test_commands::SdkMount;

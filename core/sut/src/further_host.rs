@@ -33,14 +33,22 @@ impl FurtherHost {
         format!("{}://{}", if self.is_secure { "https" } else { "http" }, self.authority)
     }
 
+    /// Its addresses. This connects to none of them.
+    ///
+    /// # Errors
+    /// If the name does not resolve.
+    pub fn addresses(&self) -> Result<Vec<SocketAddr>, String> {
+        let addresses = self.name_and_port().ok_or("it has no address")?.to_socket_addrs();
+        addresses.map(Vec::from_iter).map_err(|error| error.to_string())
+    }
+
     /// The first of its addresses that accepts a connection.
     ///
     /// # Errors
     /// If the name does not resolve, or no address accepts.
     pub fn find_address(&self) -> Result<SocketAddr, String> {
         let mut error = "it has no address".to_string();
-        let addresses = self.name_and_port().ok_or_else(|| error.clone())?.to_socket_addrs();
-        for address in addresses.map_err(|error| error.to_string())? {
+        for address in self.addresses()? {
             match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
                 Ok(_) => return Ok(address),
                 Err(failure) => error = base::io_error::explain(&failure),

@@ -97,6 +97,7 @@ fn report(plan: &ImportedPlan, output: Option<&Path>) {
         let plural = if plan.requests == 1 { "" } else { "s" };
         println!("wrote {output}: {} request{plural} to {}", plan.requests, plan.origins.join(", "));
         println!("docs/reference/import.md has the differences that hold for every plan");
+        println!("it sends no writes to another machine until `workload.allow_remote` names that host");
         println!(
             "read it, point it at a system that you may load, then: assize try {}",
             runner::folder::shell_word(&output.to_string())

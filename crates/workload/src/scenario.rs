@@ -97,6 +97,13 @@ pub fn absolute_urls<'d>(section: &Table<'d>) -> Vec<(Table<'d>, String)> {
     all_steps(section).into_iter().filter_map(with_url).collect()
 }
 
+/// Whether a step below `[workload]` has a method that may change state.
+pub fn has_write(section: &Table<'_>) -> bool {
+    let mut requests = all_steps(section).into_iter().filter_map(|table| table.get::<String>("request"));
+    requests
+        .any(|request| !step::is_safe_method(&request.split_whitespace().take(1).collect::<String>().to_uppercase()))
+}
+
 fn all_steps<'d>(section: &Table<'d>) -> Vec<Table<'d>> {
     let in_scenarios = section.tables("scenario").into_iter().flat_map(|scenario| scenario.tables("step"));
     let steps = Vec::from_iter(in_scenarios.chain(section.tables("setup")).chain(section.tables("audit")));

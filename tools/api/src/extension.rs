@@ -17,7 +17,7 @@ pub const EXTENSION: Extension = {
     extension.takes_secrets = true;
     extension.text_kind = |keys| match keys {
         ["openapi" | "file"] => Some(TextKind::Attached),
-        ["har"] => Some(TextKind::File),
+        ["har" | "recorded_from"] => Some(TextKind::File),
         ["token_command"] => Some(TextKind::Command),
         _ => None,
     };

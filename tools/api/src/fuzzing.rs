@@ -6,15 +6,23 @@ use crate::engine::schedule::FirstTrial;
 use crate::file::recording::RecordingFile;
 use crate::judging::pages;
 use crate::recording::browsers::Browsers;
-use crate::recording::source::Recording;
+use crate::recording::copy::RecordingCopy;
+use crate::recording::source::{RecordedFiles, Recording};
 use crate::recording::{mismatch, polling, second_user};
 
-/// Reads a text as an API file, as a trial, and as a HAR file whose steps each get the next one's response.
+/// Reads a text as an API file, as a trial, as a saved recording, and as a HAR file whose steps each get the next
+/// one's response.
 #[doc(hidden)]
 pub fn replay_offline(text: &str) {
     drop(RecordingFile::parse("api.toml", text).map(|file| file.to_toml()));
     drop(FirstTrial::from_json(text));
-    let recording = Recording::from_exchanges(Vec::from_iter(import::read_recording(text)));
+    let files = Vec::from_iter(import::read_recording(text));
+    let recorded = RecordedFiles { files: files.clone(), left_out: Default::default() };
+    for saved in [text, &RecordingCopy::new(recorded, &RecordingFile::default()).to_text()] {
+        let restored = RecordingCopy::parse(saved).and_then(|copy| copy.restore(&|name| Some(name.into()), &|| None));
+        drop(restored.and_then(Recording::from_files));
+    }
+    let recording = Recording::from_exchanges(files);
     drop(polling::awaited_responses(&recording));
     drop(recording.steps_of_login_service());
     let mut browsers = Browsers::new(&recording);

@@ -52,6 +52,8 @@ pub use record::ledger::{TestEnd, TestLedger, TestName, UntestedWrite};
 pub use record::restart::RestartOutcome;
 pub use record::suspect::ApiSuspect;
 pub use record::{ApiFinding, ApiRecord, CallHit};
+pub use recording::copy::SecretVariable;
 pub use recording::har_file::recorded_visit;
 pub use recording::origins::{RecordedOrigin, recorded_origin, recorded_origins, recorded_start};
 pub use settings::ApiSettings;
+pub use settings::recording::SavedRecording;

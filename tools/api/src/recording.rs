@@ -8,8 +8,10 @@
 //! - `browsers`: the cookies and values of the users of one replay.
 //! - `second_user`: which steps a renamed user repeats.
 //! - `mismatch`: why a step does not replay.
+//! - `copy`: the same recording without its secrets, for a saved failure.
 
 pub(crate) mod browsers;
+pub(crate) mod copy;
 pub(crate) mod correlation;
 pub(crate) mod har_file;
 pub(crate) mod mismatch;

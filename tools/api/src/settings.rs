@@ -6,6 +6,7 @@ use std::time::Duration;
 use plan::reference::{Section, field};
 use plan::{Rate, Table};
 use runner::ExtensionInput;
+use runner::remote_writes::{self, RemoteWrites};
 use sut::Launch;
 
 use crate::channel::NAME;
@@ -18,12 +19,12 @@ use crate::proposing::pairs::{self, RequestPair};
 use crate::proposing::recorded_pairs;
 use crate::proposing::safety::SafetyLevel;
 use crate::proposing::server::TestedServer;
+use crate::settings::recording::{RecordingSource, SavedRecording};
+
+pub(crate) mod recording;
 
 /// The nodes of these have no route out.
 const ISOLATED_TESTBEDS: [&str; 2] = ["virtual", "namespaces"];
-
-const UNCONFIRMED: &str = "the server is not on loopback, and this test writes to it; if you may do that, confirm it with \
-                           `--set api.allow_remote=true`";
 
 const NOT_ISOLATED: &str = "a recording is replayed only in virtual time, on a system that the run starts. Elsewhere \
     its requests might send real mail or payments, and data that is not the run's own would be undone";
@@ -32,10 +33,7 @@ const NOT_ISOLATED: &str = "a recording is replayed only in virtual time, on a s
 #[derive(Clone)]
 pub struct ApiSettings {
     pub(crate) source: ApiSource,
-    /// The HAR files.
-    pub(crate) recordings: Vec<String>,
-    /// The hosts in `client.routes`.
-    pub(crate) routed_hosts: Vec<String>,
+    pub(crate) recording: Option<RecordingSource>,
     pub(crate) has_saved_start: bool,
     pub(crate) trial: Option<FirstTrial>,
     pub(crate) base_path: String,
@@ -101,7 +99,7 @@ pub(crate) enum ApiSource {
     },
     /// The path at which the application serves its OpenAPI file.
     Served(String),
-    /// Only `api.har`.
+    /// Only a recording.
     Recording,
     /// Why no run can begin. The report of a stored one can still be made.
     Unusable(String),
@@ -134,22 +132,23 @@ impl ApiSettings {
         }
         let others = api.section("users");
         let others = others.keys().into_iter().map(|name| (name.to_string(), read_credentials(&others.section(name))));
-        let mut source = read_source(api);
-        check_file(api, &source);
-        let is_remote = matches!(&input.system?.info().launch, Launch::Attached(all) if all.iter().any(|it| !it.ip().is_loopback()));
-        if !api.get("allow_remote").unwrap_or(false) && is_remote {
-            source = ApiSource::Unusable(UNCONFIRMED.into());
+        let routes: Vec<Vec<String>> = input.root.section("client").get("routes").unwrap_or_default();
+        let recording = RecordingSource::from_plan(api, &routes);
+        let mut source = read_source(api, recording.is_some());
+        check_file(api, &source, recording.is_some());
+        let remote_hosts = remote_writes::remote_hosts(input.system?);
+        let allowed: RemoteWrites = api.get(remote_writes::SETTING).unwrap_or_default();
+        if let Some(refusal) = allowed.refusal(NAME, &remote_hosts) {
+            source = ApiSource::Unusable(refusal);
         }
         let is_attached = matches!(input.system?.info().launch, Launch::Attached(_));
         let is_isolated =
             input.root.get::<String>("testbed").is_some_and(|it| ISOLATED_TESTBEDS.contains(&it.as_str()));
-        let recordings = read_recordings(api);
         let is_virtual = !is_attached && input.root.get::<String>("testbed").as_deref() == Some("virtual");
-        if !recordings.is_empty() && !is_virtual {
+        if recording.is_some() && !is_virtual {
             source = ApiSource::Unusable(NOT_ISOLATED.into());
         }
-        let routes: Vec<Vec<String>> = input.root.section("client").get("routes").unwrap_or_default();
-        if !routes.is_empty() && recordings.is_empty() {
+        if !routes.is_empty() && recording.is_none() {
             input.root.section("client").error("routes", "only a recording has routes", "take them out");
         }
         let trial = read_trial(api);
@@ -160,7 +159,7 @@ impl ApiSettings {
             calls.allowed.nodes = Some(vec![fault.target().into()]);
         }
         Some(ApiSettings {
-            recordings,
+            recording,
             trial,
             safety: if is_isolated && !is_attached { SafetyLevel::Disposable } else { SafetyLevel::Shared },
             is_attached,
@@ -176,11 +175,10 @@ impl ApiSettings {
             headers: api.get("headers").unwrap_or_default(),
             settle: api.or_declared(SECTION.fields, "settle"),
             rate: read_rate(api),
-            is_remote,
+            is_remote: !remote_hosts.is_empty(),
             is_virtual,
             ids: read_ids(&api.section("ids")),
             nodes: input.system?.nodes(),
-            routed_hosts: routes.into_iter().filter_map(|route| route.into_iter().next()).collect(),
             has_saved_start: is_virtual && input.root.section("virtual").get("saved_start").unwrap_or(false),
             calls,
             restarts: api.get("restarts").unwrap_or_default(),
@@ -192,9 +190,15 @@ impl ApiSettings {
         !self.pairs.is_empty() || !self.calls.operations.is_empty() || !self.restarts.is_empty()
     }
 
-    /// Whether its requests come from `api.har`.
+    /// Whether its requests come from a recording.
     pub fn has_recording(&self) -> bool {
-        !self.recordings.is_empty()
+        self.recording.is_some()
+    }
+
+    /// The recording without its secrets, for a saved failure. `None` if there is none, or it cannot be read.
+    pub fn saved_recording(&self) -> Option<SavedRecording> {
+        let learnt = self.file_text().and_then(|text| RecordingFile::parse("", text).ok());
+        self.recording.as_ref()?.for_saving(&learnt.unwrap_or_default()).ok()
     }
 
     /// Whether each trial starts the system anew.
@@ -242,7 +246,7 @@ impl ApiSettings {
     }
 }
 
-fn read_source(api: &Table<'_>) -> ApiSource {
+fn read_source(api: &Table<'_>, has_recording: bool) -> ApiSource {
     let content = |key| api.attached(key).unwrap_or(Err("the file was not read"));
     match (api.get::<String>("file"), api.unexpanded().get::<String>("text"), api.get::<String>("openapi")) {
         (Some(name), _, _) => match content("file") {
@@ -258,7 +262,7 @@ fn read_source(api: &Table<'_>) -> ApiSource {
             Err(_) if name.starts_with('/') => ApiSource::Served(name),
             Err(why) => ApiSource::Unusable(format!("{why}; a path that the application serves begins with `/`")),
         },
-        (None, None, None) if !read_recordings(api).is_empty() => ApiSource::Recording,
+        (None, None, None) if has_recording => ApiSource::Recording,
         (None, None, None) => {
             api.error("openapi", "nothing describes the API", "set `api.har`, `api.openapi` or `api.file`");
             ApiSource::Unusable(String::new())
@@ -267,21 +271,15 @@ fn read_source(api: &Table<'_>) -> ApiSource {
 }
 
 /// Reports the mistakes in an API file as those of the plan, before anything starts.
-fn check_file(api: &Table<'_>, source: &ApiSource) {
+fn check_file(api: &Table<'_>, source: &ApiSource, has_recording: bool) {
     let ApiSource::File { name, text } = source else { return };
-    let is_of_recording = !read_recordings(api).is_empty();
-    let errors =
-        if is_of_recording { RecordingFile::parse(name, text).err() } else { ApiFile::parse(name, text).err() };
+    let errors = if has_recording { RecordingFile::parse(name, text).err() } else { ApiFile::parse(name, text).err() };
     let key = if api.keys().contains(&"file") { "file" } else { "text" };
     errors.into_iter().flat_map(|errors| errors.0).for_each(|(message, help)| api.error(key, message, help));
 }
 
 fn read_ids(table: &Table<'_>) -> BTreeMap<String, String> {
     table.keys().into_iter().filter_map(|name| Some((name.to_string(), table.get::<plan::Scalar>(name)?.0))).collect()
-}
-
-fn read_recordings(api: &Table<'_>) -> Vec<String> {
-    api.get("har").unwrap_or_default()
 }
 
 fn read_trial(api: &Table<'_>) -> Option<FirstTrial> {
@@ -315,7 +313,19 @@ pub(crate) const SECTION: Section = Section {
     fields: &[
         field("openapi", "text", "none", "an OpenAPI file, or else the path at which the application serves it"),
         field("har", "list of paths", "none", "the HAR files of [a recording](recordings.md), in place of `openapi`"),
-        field("trial", "text", "none", "with `har`: the trial to send before any undo. A search fills this in"),
+        field(
+            "recording",
+            "text",
+            "none",
+            "a recording [without its secrets](recordings.md#saved-failures), as a saved failure has it; `har` replaces it",
+        ),
+        field(
+            "recorded_from",
+            "list of paths",
+            "none",
+            "the HAR files of `recording`. If they exist, they give the secrets whose variables are not set",
+        ),
+        field("trial", "text", "none", "with a recording: the trial to send before any undo. A search fills this in"),
         field("base_path", "text", "none", "goes in front of the paths of `openapi` that do not begin with it"),
         field("file", "a file", "none", "an [API file](api.md#the-api-file), which replaces `openapi`"),
         field("text", "text", "none", "the text of an API file, as a saved failure has it; `file` replaces it"),
@@ -357,7 +367,12 @@ pub(crate) const SECTION: Section = Section {
         ),
         field("settle", "a duration", "\"10s\"", "how long a wrong state must remain"),
         field("rate", "a rate", "none", "the most requests a second, in place of [the usual limits](api.md#limits)"),
-        field("allow_remote", "`true` or `false`", "`false`", "confirms writes to a server that is not on loopback"),
+        field(
+            "allow_remote",
+            "a list of hosts, or `true` for all",
+            "none",
+            "the servers on other machines that may get writes",
+        ),
     ],
 };
 

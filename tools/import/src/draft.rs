@@ -110,7 +110,7 @@ impl Draft {
         let edit = |text: &str| values.iter().fold(self.final_text(text), from_data);
         let main_origin = origins.first().map_or("", String::as_str);
         let mut writer = PlanWriter { out: String::new(), main_origin, edit: &edit };
-        self.write_workload(&mut writer, &[]);
+        self.write_workload(&mut writer, Settings::default());
         (writer.out, values.clone())
     }
 
@@ -168,15 +168,18 @@ impl Draft {
         writer.section("load", &self.load);
         writer.section("phases", &self.phases);
         writer.section("objectives", &self.objectives);
-        self.write_workload(&mut writer, hosts);
+        // The origins may be production servers, so the user must allow each before it gets a write.
+        let mut servers = Settings::of("allow_remote", Value::list(Vec::<String>::new()));
+        if !hosts.is_empty() {
+            servers.set("hosts", Value::list(hosts.iter().cloned()));
+        }
+        self.write_workload(&mut writer, servers);
         writer.out
     }
 
-    fn write_workload(&self, writer: &mut PlanWriter<'_>, hosts: &[String]) {
+    fn write_workload(&self, writer: &mut PlanWriter<'_>, servers: Settings) {
         let mut workload = Settings::of("kind", "scenario");
-        if !hosts.is_empty() {
-            workload.set("hosts", Value::list(hosts.iter().cloned()));
-        }
+        workload.0.extend(servers.0);
         workload.0.extend(self.workload.0.iter().cloned());
         writer.section("workload", &workload);
         if !self.other_origins.is_empty() {

@@ -23,8 +23,7 @@ pub fn note(host: &str, used: SocketAddr) -> Option<String> {
 /// For each endpoint whose name has several addresses, chooses the first that accepts a connection.
 /// Returns the notes on those. The start of a run makes the same choice.
 pub fn choose(system: &System) -> Vec<String> {
-    // The addresses of such a system do not depend on a site.
-    let site = Site { layout: Layout::default(), folder: Default::default(), prefix: String::new(), seed: Seed(0) };
+    let site = any_site();
     let address = |node: NodeId| system.deployment.endpoints(&site)[node.index()];
     let note_of_node = |(host, node): (String, NodeId)| {
         if other_addresses(&host, address(node)).is_empty() {
@@ -41,6 +40,16 @@ pub fn notes_of_run(system: &System, site: &Site, endpoints: &[SocketAddr]) -> V
     let nodes = endpoint_names(system, site).into_iter().zip(endpoints);
     let further = system.further_hosts.iter().rev().map(|host| host.authority.clone()).zip(endpoints.iter().rev());
     nodes.chain(further).filter_map(|(host, used)| note(&host, *used)).collect()
+}
+
+/// The endpoints of a system that runs already, as its plan names them.
+pub(crate) fn names_before_run(system: &System) -> Vec<String> {
+    endpoint_names(system, &any_site())
+}
+
+/// The addresses of a system that runs already do not depend on a site.
+fn any_site() -> Site {
+    Site { layout: Layout::default(), folder: Default::default(), prefix: String::new(), seed: Seed(0) }
 }
 
 /// Nodes that a run starts have no names to resolve.

@@ -12,6 +12,7 @@ use workload::scenario::ScenarioLoad;
 use workload::{Generator, Profile, Workload, scenario};
 
 use crate::registry::BackendKind;
+use crate::running::remote_writes::{self, RemoteWrites};
 
 /// The addresses of a system's further hosts, which the load engine numbers after the nodes.
 ///
@@ -34,8 +35,9 @@ pub(crate) fn read_workload(
     let section = root.section("workload");
     let read = Workload::from_plan(&section, seed);
     if section.get::<String>("kind").as_deref() == Some(scenario::OBJECT) {
-        // Marks the key as read, so that it is not reported as unknown if the steps have errors.
+        // Marks the keys as read, so that they are not reported as unknown if the steps have errors.
         section.get::<Vec<String>>("hosts");
+        section.get::<RemoteWrites>(remote_writes::SETTING);
     }
     let (workload, mut generator) = read?;
     if let Some(sessions) = generator.sessions_mut().filter(|_| !backend.virtual_time) {

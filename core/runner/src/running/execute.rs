@@ -106,6 +106,7 @@ pub(crate) fn run_backend<'a>(
     emit: &'a mut dyn FnMut(&Event),
 ) -> Result<(Journal<'a>, Result<(), RunError>), RunError> {
     let RunRequest { mut plan, runs, stop, command, .. } = request;
+    super::remote_writes::check_scenarios(&plan)?;
     if let Some(bin) = upgrade_binaries(&plan.faults).find(|bin| sut::find_program(bin).is_none()) {
         return Err(RunError::Unavailable(format!("the program `{bin}` of the upgrade is missing; build it first")));
     }

@@ -101,8 +101,10 @@ fn print_failure(failure: &Failure) {
         println!();
     }
     println!("  repeat it: assize run {}", shell_word(&failure.plan));
-    let files = if failure.needs_recording { "that file, and the recording" } else { "that one file" };
-    println!("  to keep it as a regression test, commit a copy of {files}");
+    println!("  to keep it as a regression test, commit a copy of that one file");
+    for variable in &failure.variables {
+        println!("  it leaves a secret out, so in CI set {}: {}", variable.name, printable(&variable.place));
+    }
     if let Some(script) = &failure.script {
         println!("  without assize: python3 {}", shell_word(script));
     }

@@ -40,7 +40,7 @@ class Handler(BaseHTTPRequestHandler):
     def do_POST(self):
         form = dict(parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode()))
         if self.path == "/login":
-            if TRAIT == "no-account":
+            if TRAIT == "no-account" or form["pass1"][::-1] != "7-esroh-tcerroc":
                 return self.answer(200, f"<p>Nobody has the password {form['pass1']}")
             cookie = f"session={secrets.token_hex()}"
             csrf_tokens[cookie] = secrets.token_hex()

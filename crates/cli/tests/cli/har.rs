@@ -81,6 +81,53 @@ fn a_double_click_is_found_also_without_cookies_and_is_a_regression_test() {
     assert_eq!(with_secret.status.code(), Some(1), "{with_secret:?}");
 }
 
+/// A folder with nothing but the application and a saved failure, which has none of the recorded secrets.
+fn fresh_clone(bench: &Bench, application: &str, failure: u32) -> Bench {
+    let saved = std::fs::read_to_string(bench.path(&format!("runs/explore/latest/failures/{failure}.toml"))).unwrap();
+    let har = std::fs::read_to_string(bench.path("walk.har")).unwrap();
+    let tokens = Vec::from_iter(har.split(|it: char| !it.is_ascii_hexdigit()).filter(|word| word.len() == 64));
+    assert!(!tokens.is_empty());
+    for secret in tokens.into_iter().chain([PASSWORD, "AIzaSyD4x9QmT2vLp"]) {
+        assert!(!saved.contains(secret), "`{secret}` is in {saved}");
+    }
+    let clone = Bench::new();
+    clone.write("failure.toml", &saved);
+    std::fs::copy(bench.path(application), clone.path(application)).unwrap();
+    clone
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn a_saved_failure_takes_the_password_of_an_existing_account_from_the_environment() {
+    testkit::require!(virtual time);
+    let bench = recorded();
+    explore(&bench, "racy", &[]).expect(1).says(&["in CI set RECORDED_PASS1: `pass1` of step 1 POST /login"]);
+    let mut clone = fresh_clone(&bench, "tickets.py", 1);
+    drop(bench);
+    clone.assize(&["run", "failure.toml"]).refuses(69, &["RECORDED_PASS1: `pass1` of step 1 POST /login"]);
+    let secrets = [("RECORDED_PASS1", PASSWORD), ("RECORDED_KEY", "any-key"), ("RECORDED_NUMBER", "any-card")];
+    clone.environment.extend(secrets.map(|(name, value)| (name, value.into())));
+    clone.assize(&["run", "failure.toml"]).expect(1);
+    clone.assize(&["run", "failure.toml", "--set=system.env.TRAIT=none"]).expect(0);
+    clone.assize(&["explore", "failure.toml", "--times=2"]).expect(1);
+    clone.assize(&["run", "runs/explore/latest/failures/1.toml"]).expect(1);
+
+    clone.environment[0].1 = "wrong-horse-7".into();
+    assert_ne!(clone.assize(&["run", "failure.toml", "--set=system.env.TRAIT=none"]).code, 0);
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn a_saved_failure_needs_no_secret_that_its_recording_makes_or_gets() {
+    testkit::require!(virtual time);
+    let (bench, output) = explore_shop("refund", "--until-invalid", &[]);
+    output.expect(1);
+    let clone = fresh_clone(&bench, "shop.py", 1);
+    drop(bench);
+    clone.assize(&["run", "failure.toml"]).expect(1).says(&["POST /refunds"]);
+    clone.assize(&["run", "failure.toml", "--set=system.env.BUGS=none"]).expect(0);
+}
+
 #[test]
 #[ignore = "slow: cargo xtask test"]
 fn a_search_reaches_no_socket_that_its_nodes_have_not_made() {

@@ -2,6 +2,7 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::process::Command;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 use serde_json::{Value, json};
@@ -171,4 +172,75 @@ fn a_value_is_taken_from_an_error_and_stays_secret() {
     }
     let history = bench.assize(&["export", "--format", "jsonl"]).expect(0).out;
     assert!(history.contains("/after/404/") && !history.contains("t0k3n"), "{history}");
+}
+
+/// Runs its arguments beside a server at 192.0.2.1, in a network namespace of its own. The server logs each request.
+const WITH_OTHER_MACHINE: &str = r#"
+import socket, subprocess, sys, threading
+subprocess.run("ip link set lo up && ip address add 192.0.2.1/32 dev lo", shell=True, check=True)
+def serve(server):
+    while True:
+        with server.accept()[0] as connection, open("requests", "ab") as log:
+            log.write(connection.recv(9999).split(b" HTTP")[0])
+            log.flush()
+            connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+threading.Thread(target=serve, args=[socket.create_server(("", 8000))], daemon=True).start()
+sys.exit(subprocess.run(sys.argv[1:]).returncode)
+"#;
+
+/// The output of assize, and the requests that it has sent.
+fn beside_other_machine(bench: &Bench, arguments: &[&str]) -> (CommandOutput, String) {
+    bench.write("requests", "");
+    let assize = bench.command(arguments);
+    let mut command = Command::new("unshare");
+    command.args(["--map-root-user", "--net", "python3", "-c", WITH_OTHER_MACHINE]);
+    command.arg(assize.get_program()).args(arguments).current_dir(bench.path(""));
+    command.envs(assize.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    let output = CommandOutput::of(command.output().unwrap());
+    (output, std::fs::read_to_string(bench.path("requests")).unwrap())
+}
+
+#[test]
+#[ignore = "wall clock: cargo xtask test"]
+fn an_imported_plan_writes_only_to_the_hosts_that_are_allowed() {
+    testkit::require!(&["python3", "unshare", "ip"], root = true);
+    let bench = Bench::new();
+    let request = json!({"method": "DELETE", "url": "http://192.0.2.1:8000/a"});
+    let http_sampler = r#"<jmeterTestPlan><hashTree><TestPlan/><hashTree><ThreadGroup/><hashTree><HTTPSamplerProxy>
+        <stringProp name="HTTPSampler.path">http://192.0.2.1:8000/a</stringProp>
+        <stringProp name="HTTPSampler.method">DELETE</stringProp>
+        </HTTPSamplerProxy><hashTree/></hashTree></hashTree></hashTree></jmeterTestPlan>"#;
+    for (name, text) in [
+        ("har", &*json!({"log": {"entries": [{"request": request}]}}).to_string()),
+        ("jmx", http_sampler),
+        (
+            "further",
+            "curl http://127.0.0.1:8000/b\ncurl http://127.0.0.1:8000/c\ncurl -X DELETE http://192.0.2.1:8000/a",
+        ),
+    ] {
+        let plan = format!("{name}.toml");
+        bench.write(name, text);
+        bench.assize(&["import", name]).expect(0);
+        let capacity = ["capacity", &plan, "--set=load={ rate = '1/s' }", "--set=client.processes=1"];
+        let other_host = "--set=workload.allow_remote=['192.0.2.2']";
+        for command in [&["try", &plan][..], &["run", &plan], &capacity, &["try", &plan, other_host]] {
+            let (output, requests) = beside_other_machine(&bench, command);
+            output.refuses(69, &["writes to `192.0.2.1:8000`", "--set 'workload.allow_remote=["]);
+            assert_eq!(requests, "", "{command:?}");
+        }
+        let (output, requests) =
+            beside_other_machine(&bench, &["try", &plan, "--set=workload.allow_remote=['192.0.2.1']"]);
+        output.expect(0);
+        assert!(requests.contains("DELETE /a"), "{requests}");
+    }
+
+    bench.write("reads", "curl http://192.0.2.1:8000/a");
+    bench.assize(&["import", "reads"]).expect(0);
+    assert_eq!(beside_other_machine(&bench, &["try", "reads.toml"]).1, "GET /a");
+
+    bench.write("openapi.json", r#"{"openapi": "3.0.0", "paths": {"/a": {"post": {}}}}"#);
+    let (output, requests) =
+        beside_other_machine(&bench, &["explore", "http://192.0.2.1:8000", "--openapi=openapi.json"]);
+    output.refuses(69, &[r#"--set 'api.allow_remote=["192.0.2.1:8000"]'"#]);
+    assert_eq!(requests, "");
 }

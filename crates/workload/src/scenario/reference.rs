@@ -92,6 +92,12 @@ pub(super) const OPTIONS: &[Field] = &[
         "none",
         "Servers beside the nodes that users may contact: `[\"https://login.test:8443\"]`.",
     ),
+    field(
+        "allow_remote",
+        "a list of hosts, or `true` for all",
+        "`true`",
+        "The servers on other machines that may get writes. `assize import` sets it to `[]`.",
+    ),
     field("compression", "`true` or `false`", "`false`", "Whether requests ask for gzip and Brotli."),
     HEADERS,
     BASIC_AUTH,

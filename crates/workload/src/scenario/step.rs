@@ -121,8 +121,7 @@ impl Step {
 
     /// The function in the history: `Submit` if the step may change state, otherwise `Visit`.
     pub(super) fn function(&self) -> Function {
-        let is_safe_method = matches!(&*self.method, "GET" | "HEAD" | "OPTIONS");
-        let changes = !is_safe_method || self.means.iter().any(|means| means.changes);
+        let changes = !is_safe_method(&self.method) || self.means.iter().any(|means| means.changes);
         if changes { Function::Submit } else { Function::Visit }
     }
 
@@ -339,6 +338,10 @@ fn fixed_fields(table: &Table<'_>, checks: &[Check], shared: &SharedSettings) ->
 /// The URL of a request line, if it has a scheme.
 pub(super) fn absolute_url(request: &str) -> Option<&str> {
     request.split_whitespace().nth(1).filter(|url| url.starts_with("http://") || url.starts_with("https://"))
+}
+
+pub(super) fn is_safe_method(method: &str) -> bool {
+    matches!(method, "GET" | "HEAD" | "OPTIONS")
 }
 
 fn flag(value: bool) -> Datum {

@@ -3,12 +3,14 @@
 //! A request has fields: in its path, query, headers and body. The value of a field may have parts, as
 //! a URL or `Bearer TOKEN` does. What is not replaced keeps its bytes.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use openapi::{is_id, words};
 use percent_encoding::percent_decode_str;
+use plan::secret::{is_card_number, is_distinctive, is_secret_parameter};
 use serde_json::Value;
 
 use crate::file::template::{FORM, plain_text, url_escaped};
@@ -44,6 +46,13 @@ pub(crate) struct ValuePart {
     pub text: String,
     range: Range<usize>,
     encoding: PartEncoding,
+}
+
+/// A value of a request that must appear in no report.
+pub(crate) struct SentSecret {
+    pub field: String,
+    pub value: String,
+    pub is_password: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -115,6 +124,35 @@ impl RecordedRequest {
     /// The whole values of its body.
     pub fn body_fields(&self) -> Vec<(ValueContext, String)> {
         collect(|edit| drop(self.edit_body(edit)))
+    }
+
+    /// The user and the password of Basic authentication.
+    pub fn basic_credentials(&self) -> Option<(String, String)> {
+        let decoded = base64_decoded(self.header("authorization")?.strip_prefix("Basic ")?)?;
+        decoded.split_once(':').map(|(user, password)| (user.into(), password.into()))
+    }
+
+    /// `password_inputs` are the names of the fields that a page has shown as inputs for passwords.
+    pub fn secrets(&self, password_inputs: &BTreeSet<String>) -> Vec<SentSecret> {
+        let mut all = Vec::new();
+        for (context, value) in self.values() {
+            let is_password = context.is_password() || password_inputs.contains(&context.name);
+            if is_password || (context.is_secret() && is_distinctive(&value)) || is_card_number(&value) {
+                all.push(SentSecret { field: context.name, value, is_password });
+            }
+        }
+        for (context, value) in self.query_fields() {
+            if is_secret_parameter(&context.name, &value) && is_distinctive(&value) {
+                all.push(SentSecret { field: context.name, value, is_password: false });
+            }
+        }
+        // These are no fields.
+        let body = str::from_utf8(&self.body).unwrap_or_default();
+        let in_xml = ["assword>", "assword</name>"].into_iter().filter_map(|start| xml_text_after(body, start));
+        let wrapped = in_xml.map(String::from).chain(self.basic_credentials().map(|(_, password)| password));
+        all.extend(wrapped.map(|value| SentSecret { field: "password".into(), value, is_password: true }));
+        all.retain(|secret| !secret.value.is_empty());
+        all
     }
 
     fn edit_body(&self, edit: ValueEdit<'_>) -> Option<Vec<u8>> {

@@ -5,13 +5,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use import::RecordedExchange;
-use plan::secret::{REDACTED, Secrets, is_card_number, is_secret_parameter};
+use plan::secret::{REDACTED, Secrets, is_card_number};
 
 use self::users::UserTracker;
 use super::correlation::alignment::password_fields;
 use super::har_file;
 use super::origins::host_of;
-use super::request::{RecordedRequest, base64_decoded, xml_text_after};
+use super::request::{RecordedRequest, SentSecret, xml_text_after};
 use crate::judging::answers::ApiResponse;
 use crate::text::path_shape;
 
@@ -39,6 +39,13 @@ pub(crate) struct Recording {
     pub secure_origins: BTreeSet<String>,
     /// For each word of the values: the step that has sent it first, or `None` if a response had it before.
     inventors: OnceLock<HashMap<String, Option<usize>>>,
+}
+
+/// The requests of each HAR file of a recording.
+pub(crate) struct RecordedFiles {
+    pub files: Vec<Vec<RecordedExchange>>,
+    /// The connections that have no requests.
+    pub left_out: BTreeSet<String>,
 }
 
 /// The indices of the first and the last step of one test.
@@ -70,9 +77,9 @@ pub(crate) struct RecordedStep {
     pub lacks_content: bool,
 }
 
-impl Recording {
-    /// Also registers its secrets. Beside those to the application, the requests to `further_hosts` are steps.
-    pub fn read(paths: &[String], further_hosts: &[String]) -> Result<Recording, String> {
+impl RecordedFiles {
+    /// The requests to `further_hosts` count as those to the application.
+    pub fn read(paths: &[String], further_hosts: &[String]) -> Result<RecordedFiles, String> {
         let mut files = Vec::new();
         let mut left_out = BTreeSet::new();
         for path in paths {
@@ -83,6 +90,13 @@ impl Recording {
             files.push(traffic.exchanges);
             left_out.append(&mut traffic.left_out);
         }
+        Ok(RecordedFiles { files, left_out })
+    }
+}
+
+impl Recording {
+    /// Also registers its secrets.
+    pub fn from_files(RecordedFiles { files, left_out }: RecordedFiles) -> Result<Recording, String> {
         let own = files.iter().flatten().filter(|it| !it.is_foreign).map(|it| &it.origin);
         let secure_origins = own.filter(|origin| origin.starts_with("https:")).cloned().collect();
         let count = files.iter().flatten().filter(|it| !it.is_foreign).count();
@@ -165,39 +179,28 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 fn scan_values(steps: &mut [RecordedStep]) -> BTreeSet<String> {
     let mut secrets = Secrets::default();
     let mut all = BTreeSet::new();
-    let inputs = BTreeSet::from_iter(steps.iter().flat_map(|it| password_fields(&it.response.text)).map(String::from));
+    let inputs = password_inputs(steps);
     for step in steps {
         for (context, value) in step.request.values().into_iter().filter(|(_, value)| !value.is_empty()) {
-            let is_password = context.is_password() || inputs.contains(&context.name);
-            step.has_password |= is_password;
-            if is_password || (context.is_secret() && plan::secret::is_distinctive(&value)) {
-                secrets.add_with_items(&value, REDACTED);
-            }
-            if is_card_number(&value) {
-                // The application may store it without the gaps.
-                [&value, &value.replace([' ', '-'], "")].iter().for_each(|number| secrets.add(number, REDACTED));
-            }
+            step.has_password |= context.is_password() || inputs.contains(&context.name);
             all.insert(value);
         }
-        for (context, value) in step.request.query_fields() {
-            if is_secret_parameter(&context.name, &value) && plan::secret::is_distinctive(&value) {
-                secrets.add(&value, REDACTED);
+        for SentSecret { value, .. } in step.request.secrets(&inputs) {
+            secrets.add_with_items(&value, REDACTED);
+            if is_card_number(&value) {
+                // The application may store it without the gaps.
+                secrets.add(&value.replace([' ', '-'], ""), REDACTED);
             }
         }
-        wrapped_passwords(&step.request).for_each(|password| secrets.add(&password, REDACTED));
         all.extend(step.own_cookies.iter().map(|(_, value)| value.clone()));
     }
     plan::secret::register(secrets);
     all
 }
 
-/// Those in Basic authentication and in XML, which are no fields.
-fn wrapped_passwords(request: &RecordedRequest) -> impl Iterator<Item = String> {
-    let basic = request.header("authorization").and_then(|it| base64_decoded(it.strip_prefix("Basic ")?));
-    let basic = basic.and_then(|it| Some(it.split_once(':')?.1.to_string()));
-    let body = str::from_utf8(&request.body).unwrap_or_default();
-    let in_xml = ["assword>", "assword</name>"].into_iter().filter_map(|start| xml_text_after(body, start));
-    in_xml.map(String::from).chain(basic)
+/// The names of the inputs for passwords in all pages.
+pub(super) fn password_inputs(steps: &[RecordedStep]) -> BTreeSet<String> {
+    steps.iter().flat_map(|step| password_fields(&step.response.text)).map(String::from).collect()
 }
 
 impl RecordedStep {
@@ -253,11 +256,15 @@ fn replayed_headers(exchange: &RecordedExchange) -> Vec<(String, String)> {
     for (name, value) in &exchange.headers {
         let lower = name.to_ascii_lowercase();
         let is_for_cache = exchange.method == "GET" && lower.starts_with("if-");
-        if !is_for_cache && !lower.starts_with(':') && DROPPED_HEADERS.split(' ').all(|it| it != lower) {
+        if !is_for_cache && is_replayed_header(name) {
             headers.push((name.clone(), value.replace(&exchange.origin, &format!("http://{host}"))));
         }
     }
     headers
+}
+
+pub(super) fn is_replayed_header(name: &str) -> bool {
+    !name.starts_with(':') && DROPPED_HEADERS.split(' ').all(|dropped| !dropped.eq_ignore_ascii_case(name))
 }
 
 /// Whether it is a mutation, and its first field.

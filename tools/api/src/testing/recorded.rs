@@ -12,7 +12,6 @@ use crate::file::recording::{RecordingFile, StepId, limit_in};
 use crate::file::template::RequestTemplate;
 use crate::record::ApiRecord;
 use crate::record::restart::RestartOutcome;
-use crate::recording::source::Recording;
 use crate::replaying::learning;
 use crate::replaying::replay::Replay;
 use crate::replaying::subject::state_before;
@@ -60,7 +59,7 @@ async fn prepare(session: &mut ApiSession) -> Sent<(Replay, Vec<PlannedTest>)> {
         ApiSource::File { name, text } => Some(RecordingFile::parse(name, text).map_err(String::from)?),
         _ => None,
     };
-    let recording = Recording::read(&session.settings.recordings, &session.settings.routed_hosts)?;
+    let recording = session.settings.recording.as_ref().expect("only then this script runs").read()?;
     let host = recording.steps[0].host();
     session.app.client.settings.headers.push(format!("Host: {host}"));
     let keeps_ignored = given.as_ref().is_some_and(RecordingFile::has_ignore_list);

@@ -38,7 +38,7 @@ pub(crate) fn save(
         // A resumed search has saved the earlier ones.
         if !file.exists() {
             fs::create_dir_all(folder.join(FOLDER))?;
-            fs::write(&file, plan_text(plan, trial, &trial.headline(symptom), &[])?)?;
+            fs::write(&file, plan_text(plan, trial, &trial.headline(symptom), &[])?.text)?;
         }
         let shown = failures.iter().filter(|failure| failure.trials.contains(&trial.number));
         let failures = shown.map(|failure| failure.plan.clone()).collect();

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use api_workload::ApiFinding;
+use api_workload::{ApiFinding, SecretVariable};
 use draw::Markup;
 use report::signature::Signature;
 use report::{Finding, FindingKind, RunResults, SequenceDiagram};
@@ -18,6 +18,7 @@ use crate::reporting::summary::{listed, tally};
 use crate::reporting::{bug_report, test_command};
 use crate::running::TrialRunner;
 use crate::space::BasePlan;
+use crate::space::render::SavedPlan;
 use crate::space::role_names::RoleNames;
 use crate::trial::Trial;
 
@@ -89,9 +90,12 @@ pub struct Failure {
     /// Whether it comes from named operations of an API, so that its settings are no cause.
     #[serde(skip)]
     names_operations: bool,
-    /// Whether its plan needs the HAR files of the search.
+    /// Whether its requests come from a recording.
     #[serde(skip)]
-    pub needs_recording: bool,
+    has_recording: bool,
+    /// The secrets that its plan needs from the environment, where the HAR files are missing.
+    #[serde(skip)]
+    pub variables: Vec<SecretVariable>,
     /// The finding that `what_happened` tells.
     #[serde(skip)]
     pub(super) main_finding: Option<Finding>,
@@ -120,7 +124,7 @@ pub(crate) fn save_all(
         let mut failure = Failure::from_groups(runner.plan, &group, &others);
         let results = read_results(runner, &group.smallest).unwrap_or_default();
         failure.add_results(&results);
-        let file = save_plan(runner.plan, &failure, &group.smallest, folder)?;
+        let file = save_plan(runner.plan, &mut failure, &group.smallest, folder)?;
         let report = file.with_extension("md");
         failure.plan = short_path(&file);
         failure.report = short_path(&report);
@@ -152,7 +156,7 @@ pub(crate) fn save_first(runner: &TrialRunner<'_>, folder: &Path, trials: &[Tria
     failure.add_results(&read_results(runner, trial).unwrap_or_default());
     // If the disk is full, the run's own plan still repeats it on this machine.
     let of_run = runner.runs.join(trial.run.as_ref()?).join("plan.toml");
-    let file = save_plan(runner.plan, &failure, trial, folder).unwrap_or(of_run);
+    let file = save_plan(runner.plan, &mut failure, trial, folder).unwrap_or(of_run);
     Some(Failure { plan: short_path(&file), ..failure })
 }
 
@@ -184,8 +188,9 @@ fn is_same_run(group: &FailureGroup, other: &FailureGroup) -> bool {
         && !other.smallest.signature(&other.symptom).is_specific
 }
 
-fn save_plan(plan: &BasePlan, failure: &Failure, trial: &Trial, folder: &Path) -> Result<PathBuf, RunError> {
-    let text = plan_text(plan, trial, &failure.headline, &failure.cause())?;
+fn save_plan(plan: &BasePlan, failure: &mut Failure, trial: &Trial, folder: &Path) -> Result<PathBuf, RunError> {
+    let SavedPlan { text, variables } = plan_text(plan, trial, &failure.headline, &failure.cause())?;
+    failure.variables = variables;
     let is_free = |file: &PathBuf| fs::read(file).map_or(true, |saved| saved == text.as_bytes());
     let file = (1..).map(|number| folder.join(format!("{number}.toml"))).find(is_free).expect("numbers do not end");
     fs::create_dir_all(folder)?;
@@ -199,13 +204,16 @@ pub(super) fn plan_text(
     trial: &Trial,
     headline: &str,
     comments: &[String],
-) -> Result<String, RunError> {
+) -> Result<SavedPlan, RunError> {
     let case = &trial.case;
     let comment = |line: &String| format!("# {}\n", line.chars().map(base::escape::printable).collect::<String>());
     let title = format!("Found by `assize explore` {}: {headline}", base::release::description());
-    let header: String = [title].iter().chain(comments).map(comment).collect();
     let max_calls = if trial.has_symptom(FindingKind::Livelock) { case.max_calls } else { None };
-    Ok(header + &plan.render_for_saving(&Case { max_calls, ..case.clone() }, &trial.versions)?)
+    let saved = plan.render_for_saving(&Case { max_calls, ..case.clone() }, &trial.versions)?;
+    let variables =
+        Vec::from_iter(saved.variables.iter().map(|it| format!("set the variable {}: {}", it.name, it.place)));
+    let header: String = [title].iter().chain(comments).chain(&variables).map(comment).collect();
+    Ok(SavedPlan { text: header + &saved.text, ..saved })
 }
 
 /// The class of each fault. The many calls and functions of a run that was not minimised go unnamed.
@@ -276,7 +284,8 @@ impl Failure {
             report: String::new(),
             script: None,
             names_operations: smallest.case.names_operations(),
-            needs_recording: plan.has_recording,
+            has_recording: plan.has_recording,
+            variables: Vec::new(),
             diagram: None,
             main_finding: None,
             evidence_html: Markup::default(),
@@ -316,7 +325,7 @@ impl Failure {
 
     /// Its evidence is then a whole report, which is not cut short.
     pub(super) fn is_of_recorded_steps(&self) -> bool {
-        self.needs_recording && matches!(self.kind, FindingKind::Anomaly(_))
+        self.has_recording && matches!(self.kind, FindingKind::Anomaly(_))
     }
 
     /// The lines of its diagram; empty if it has none.

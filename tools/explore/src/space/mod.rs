@@ -13,7 +13,7 @@ mod failure_model;
 mod learnt;
 mod load;
 mod read;
-mod render;
+pub(crate) mod render;
 mod restarts;
 pub(crate) mod role_names;
 mod saved;

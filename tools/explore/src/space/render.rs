@@ -3,8 +3,8 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use api_workload::ApiSettings;
-use plan::toml_text::{multiline_string, string};
+use api_workload::{ApiSettings, SavedRecording, SecretVariable};
+use plan::toml_text::{list, multiline_string, string};
 use plan::{Diagnostics, Document, EffectivePlan, FromValue};
 use run::{PlanSource, REGISTRY, RunPlan};
 use virtual_backend::versions::{self, RunVersions};
@@ -19,6 +19,13 @@ use crate::thread_order::DrawnOrder;
 /// start of a fault, so a long drawn one would miss it: `running::warnings` counts from the heal instead.
 const SAFETY_OBJECTIVES: [&str; 3] = ["model", "other_models", "lost_writes"];
 
+/// A plan that is a regression test.
+pub(crate) struct SavedPlan {
+    pub text: String,
+    /// The secrets of its recording that it needs.
+    pub variables: Vec<SecretVariable>,
+}
+
 impl BasePlan {
     /// The plan of a case, with all its settings.
     pub(crate) fn render(&self, case: &Case) -> Result<String, Diagnostics> {
@@ -27,8 +34,8 @@ impl BasePlan {
 
     /// The plan of a case as a regression test. It has no defaults and no paths of this machine, and
     /// it cannot pass without the faults that had an effect. It keeps `[explore]`, for a search around it.
-    /// It contains its API file, so it needs nothing from the folder of the search.
-    pub(crate) fn render_for_saving(&self, case: &Case, found_with: &RunVersions) -> Result<String, Diagnostics> {
+    /// It contains its API file and its recording, so it needs no other file of the search.
+    pub(crate) fn render_for_saving(&self, case: &Case, found_with: &RunVersions) -> Result<SavedPlan, Diagnostics> {
         let mut case = Case { records_functions: false, ..case.clone() };
         for idle in case.faults.iter_mut().filter(|fault| fault.began_ms.is_none()) {
             idle.options.insert("optional".into(), "true".into());
@@ -46,9 +53,9 @@ impl BasePlan {
         if self.is_traced && !found_with.is_empty() {
             document.set(versions::SETTING, &found_with.literal())?;
         }
-        match plan.extensions.get::<ApiSettings>().and_then(ApiSettings::embedded_file) {
-            Some(api) => with_api_text(document, &api),
-            None => Ok(document.effective()),
+        match plan.extensions.get::<ApiSettings>() {
+            Some(api) => with_embedded_files(document, api),
+            None => Ok(SavedPlan { text: document.effective(), variables: Vec::new() }),
         }
     }
 
@@ -105,12 +112,34 @@ impl BasePlan {
     }
 }
 
-/// The text of a plan that has this API in place of the files that describe it.
-fn with_api_text(mut document: Document, api: &str) -> Result<String, Diagnostics> {
-    ["api.file", "api.openapi", "api.text"].iter().for_each(|setting| document.remove(setting));
-    document.set("api.text", &string(api))?;
+/// The plan with the texts of its API file and its recording in place of their paths.
+fn with_embedded_files(mut document: Document, api: &ApiSettings) -> Result<SavedPlan, Diagnostics> {
+    let mut embedded = Vec::new();
+    let mut variables = Vec::new();
+    if let Some(text) = api.embedded_file() {
+        ["api.file", "api.openapi"].iter().for_each(|setting| document.remove(setting));
+        embedded.push(("api.text", text));
+    }
+    if let Some(recording) = api.saved_recording() {
+        replace_har_files(&mut document, &recording)?;
+        embedded.push(("api.recording", recording.text));
+        variables = recording.variables;
+    }
+    for (setting, text) in &embedded {
+        document.remove(setting);
+        document.set(setting, &string(text))?;
+    }
     // A document writes each value on one line.
-    Ok(document.effective().replacen(&string(api), &multiline_string(api), 1))
+    let unfold = |plan: String, (_, text): &(&str, String)| plan.replacen(&string(text), &multiline_string(text), 1);
+    Ok(SavedPlan { text: embedded.iter().fold(document.effective(), unfold), variables })
+}
+
+/// The plan still names the HAR files if it needs their secrets, so that it runs on this machine without variables.
+fn replace_har_files(document: &mut Document, recording: &SavedRecording) -> Result<(), Diagnostics> {
+    let files: Option<Vec<String>> = document.root().section("api").unexpanded().get("har");
+    let Some(files) = files else { return Ok(()) };
+    ["api.har", "api.recorded_from"].iter().for_each(|setting| document.remove(setting));
+    if recording.variables.is_empty() { Ok(()) } else { document.set("api.recorded_from", &list(&files)) }
 }
 
 /// Variables are texts, also if they look like numbers.

@@ -84,7 +84,7 @@ fn variables_stay_and_are_text_until_they_have_a_value() {
     expect![[r#"
         not translated: `${ids_ALL}`, which JMeter may set, is text (line 9)
         approximate: the URL has a character for which JMeter fails the sample; the plan sends it (line 9)
-        [workload] kind = "scenario" take_on_error = true escape = false vars = { cursor = "start", my_ = "${{名}}", left_brace = "{" }
+        [workload] kind = "scenario" allow_remote = [] take_on_error = true escape = false vars = { cursor = "start", my_ = "${{名}}", left_brace = "{" }
         [[setup]] set = { run = "{uuid}" }
         [[scenario]] cookies = false on_error = "continue" keep_values = true
         [[scenario.step]] request = "GET /a/{cursor}/{my_}/x/{run}" take.cursor = { json = "/**/next", default = "" } take.ids_list = { json = "/a/*", match = "all", default = "" } take.my_ = { regex = "(a)(b)", optional = true } take.g2 = { regex = "(a)(b)", group = 2, default = "${名_g2}" }
@@ -103,7 +103,7 @@ fn data_sets_share_their_position_or_are_listed() {
         [csv("", ""), once, sampler("/${First name}/${a}/${b}", &(csv("a", "shareMode.thread") + &csv("b", "")))];
     expect![[r#"
         approximate: CSVDataSet: it reads the file from the start; in JMeter, it takes turns with another data set (line 4)
-        [workload] kind = "scenario" escape = false
+        [workload] kind = "scenario" allow_remote = [] escape = false
         [data.rows] file = "rows.csv" order = "in-turn" columns = ["b"] verbatim = true
         [data.rows-2] file = "rows.csv" order = "per-user" columns = ["a"] verbatim = true
         [data.rows-3] file = "rows.csv" order = "in-turn" columns = ["id", "First name"] verbatim = true skip_header = true
@@ -130,7 +130,7 @@ fn controllers_count_their_passes() {
     let script = r#"${__jexl3("${n}" != "" &amp;&amp; ${n} > 1)}"#;
     expect![[r#"
         not translated: WhileController: its steps run once in each iteration, in order (line 12)
-        [workload] kind = "scenario" escape = false vars = { visits_of_line_5 = 0, n = "${{n}}" }
+        [workload] kind = "scenario" allow_remote = [] escape = false vars = { visits_of_line_5 = 0, n = "${{n}}" }
         [[scenario]] cookies = false on_error = "continue" keep_values = true
         [[scenario.step]] repeat = "2..4" set.visits_of_line_5 = "{fn.add({visits_of_line_5}, 1)}" set.n = "{fn.add({fn.mul({visits_of_line_5}, 5)}, 5)}"
         [[scenario.step.step]] if = "{loop} == 1"
@@ -153,7 +153,7 @@ fn timers_keep_their_distribution_and_their_pace() {
     let gaussian = element("GaussianRandomTimer", &[("ConstantTimer.delay", "300"), ("RandomTimer.range", "100")], "");
     let throughput = element("ConstantThroughputTimer", &[("throughput", "30.0"), ("calcMode", "2")], "");
     expect![[r#"
-        [workload] kind = "scenario" escape = false
+        [workload] kind = "scenario" allow_remote = [] escape = false
         [[scenario]] cookies = false on_error = "continue"
         [[scenario.step]] pacing = "2s" share_pacing = "load" think = "300ms" deviation = "100ms"
         [[scenario.step]] request = "GET /a"
@@ -182,7 +182,7 @@ fn assertions_see_the_values_of_their_own_sampler() {
         regex_extractor("code", "(.+)", "code"),
     ];
     expect![[r#"
-        [workload] kind = "scenario" take_on_error = true escape = false
+        [workload] kind = "scenario" allow_remote = [] take_on_error = true escape = false
         [[scenario]] cookies = false on_error = "continue" keep_values = true
         [[scenario.step]] request = "GET /a" take = { kind = { json = "/kind", default = "" }, code = "status" } check = [   { includes = { "/kind" = "tea" }, json_regex = { "/id" = '^(?:\d+)$' }, absent = "/error", present = "/**/name", min_size = 10 },   { includes = { "/kind" = "{taken.kind}" } }, ]
         [[scenario.step]] request = "GET /{kind}"
@@ -204,7 +204,7 @@ fn functions_become_those_of_the_plan() {
         not translated: the function `__time`; the plan has its call as text (line 10)
         not translated: the function `__intSum`; the plan has its call as text (line 10)
         approximate: the URL has a character for which JMeter fails the sample; the plan sends it (line 10)
-        [workload] kind = "scenario" escape = false vars = { visits_of_line_9 = 0 }
+        [workload] kind = "scenario" allow_remote = [] escape = false vars = { visits_of_line_9 = 0 }
         [[scenario]] cookies = false on_error = "continue" keep_values = true
         [[scenario.step]] set = { t = "{fn.date(%Y-%m-%dT%H:%M)}" } request = "GET /{t}"
         [[scenario.step]] request = "GET /{fn.date(%d.%m.%y, 2d ago)}"
@@ -238,7 +238,7 @@ fn each_thread_group_has_its_own_load() {
     ];
     expect![[r#"
         [phases] warmup = "0s" load = "66s"
-        [workload] kind = "scenario" escape = false
+        [workload] kind = "scenario" allow_remote = [] escape = false
         [[scenario]] name = "scenario 1" load = { profile = "closed", stages = [{ users = 4, over = "8s" }], iterations = 3 } start = "5s" lasts = "1m" cookies = false on_error = "continue"
         [[scenario.step]] request = "GET /a"
         [[scenario]] name = "scenario 2" load.profile = "closed" load.stages = [   { users = 2, over = "0s" },   { users = 2, over = "10s" },   { users = 4, over = "0s" },   { users = 4, over = "20s" }, ] lasts = "30s" cookies = false on_error = "continue"
@@ -252,14 +252,14 @@ fn each_thread_group_has_its_own_load() {
 fn cookie_managers_have_a_scope_and_a_policy() {
     let manager = |policy| element("CookieManager", &[("CookieManager.policy", policy)], "");
     expect![[r#"
-        [workload] kind = "scenario" escape = false
+        [workload] kind = "scenario" allow_remote = [] escape = false
         [[scenario]] cookies = false on_error = "continue"
         [[scenario.step]] request = "GET /a"
     "#]]
     .assert_eq(&steps(&[manager("ignoreCookies"), sampler("/a", "")]));
     expect![[r#"
         approximate: CookieManager: all requests of the thread group share its cookies (line 5)
-        [workload] kind = "scenario" escape = false
+        [workload] kind = "scenario" allow_remote = [] escape = false
         [[scenario]] keep_cookies = true on_error = "continue"
         [[scenario.step]] request = "GET /a"
         [[scenario.step]] request = "GET /b"
@@ -280,7 +280,7 @@ fn a_file_may_be_chosen_by_a_row() {
     };
     expect![[r#"
         not translated: an upload whose file is chosen by more than a row of data (line 6)
-        [workload] kind = "scenario" escape = false
+        [workload] kind = "scenario" allow_remote = [] escape = false
         [data.rows] file = "rows.csv" order = "in-turn" columns = ["id"] verbatim = true
         [[scenario]] cookies = false on_error = "continue"
         [[scenario.step]] request = "POST /a" multipart = { f = { file = "pictures/{rows.id}.png" } }
@@ -302,7 +302,7 @@ fn response_assertions_accept_what_jmeter_accepts() {
         response_assertion("Assertion.response_code", "8", &["${code}"], &[("Assertion.assume_success", "true")]);
     expect![[r#"
         not translated: ResponseAssertion: it tests neither the status, the headers nor the body of the response (line 16)
-        [workload] kind = "scenario" escape = false
+        [workload] kind = "scenario" allow_remote = [] escape = false
         [[scenario]] cookies = false on_error = "continue"
         [[scenario.step]] request = "GET /cleared" redirects = true check = { status = 404, text = "after" }
         [[scenario.step]] request = "GET /pattern" check = { regex = "a|b" }
@@ -341,7 +341,7 @@ fn requests_are_built_as_jmeter_builds_them() {
     let file = r#"<elementProp name="HTTPsampler.Files"><collectionProp name="HTTPFileArgs.files"><elementProp><stringProp name="File.path">a.txt</stringProp></elementProp></collectionProp></elementProp>"#;
     expect![[r#"
         approximate: HTTPSamplerProxy: its file is sent; JMeter sends only its parameters or body (line 12)
-        [workload] kind = "scenario" escape = false
+        [workload] kind = "scenario" allow_remote = [] escape = false
         [[scenario]] cookies = false on_error = "continue"
         [[scenario.step]] request = "GET /whole"
         [[scenario.step]] name = "GET /query" request = "GET /query?a=1"
@@ -367,7 +367,7 @@ fn a_loop_that_does_not_continue_runs_once() {
     let properties = [("LoopController.loops", "2"), ("LoopController.continue_forever", "false")];
     let children = csv("id", "Current thread") + &element("LoopController", &properties, &sampler("/${id}", ""));
     expect![[r#"
-        [workload] kind = "scenario" escape = false
+        [workload] kind = "scenario" allow_remote = [] escape = false
         [data.rows] file = "rows.csv" order = "per-user" columns = ["id"] verbatim = true
         [[scenario]] cookies = false on_error = "continue"
         [[scenario.step]] repeat = 2 exactly_once = true
@@ -416,7 +416,7 @@ fn thread_groups_wait_for_those_that_jmeter_runs_before_them() {
     };
     expect![[r#"
         [phases] warmup = "0s" load = "4320m"
-        [workload] kind = "scenario" escape = false
+        [workload] kind = "scenario" allow_remote = [] escape = false
         [[scenario]] name = "SetupThreadGroup" lasts = "24h" cookies = false on_error = "continue"
         [[scenario]] name = "ThreadGroup" after = "SetupThreadGroup" lasts = "24h" cookies = false on_error = "continue"
         [[scenario]] name = "ThreadGroup (2)" after = "SetupThreadGroup" lasts = "24h" cookies = false on_error = "continue"
@@ -424,7 +424,7 @@ fn thread_groups_wait_for_those_that_jmeter_runs_before_them() {
     "#]].assert_eq(&waits("false"));
     expect![[r#"
         [phases] warmup = "0s" load = "5760m"
-        [workload] kind = "scenario" escape = false
+        [workload] kind = "scenario" allow_remote = [] escape = false
         [[scenario]] name = "SetupThreadGroup" lasts = "24h" cookies = false on_error = "continue"
         [[scenario]] name = "ThreadGroup" after = "SetupThreadGroup" lasts = "24h" cookies = false on_error = "continue"
         [[scenario]] name = "ThreadGroup (2)" after = "ThreadGroup" lasts = "24h" cookies = false on_error = "continue"
@@ -436,7 +436,7 @@ fn thread_groups_wait_for_those_that_jmeter_runs_before_them() {
 fn a_data_set_in_a_loop_gives_a_row_for_each_pass() {
     let looped = element("LoopController", &[("LoopController.loops", "2")], &(csv("id", "") + &sampler("/${id}", "")));
     expect![[r#"
-        [workload] kind = "scenario" escape = false
+        [workload] kind = "scenario" allow_remote = [] escape = false
         [data.rows] file = "rows.csv" order = "in-turn" columns = ["id"] verbatim = true
         [[scenario]] cookies = false on_error = "continue" keep_values = true
         [[scenario.step]] repeat = 2 next_row = "rows"
@@ -469,7 +469,7 @@ fn each_user_has_its_own_parameters() {
     let lists =
         list("UserParameters.names", "<stringProp>who</stringProp>") + &list("UserParameters.thread_values", &users);
     expect![[r#"
-        [workload] kind = "scenario" escape = false vars = { who_of_line_4 = ["ann", "ben"] }
+        [workload] kind = "scenario" allow_remote = [] escape = false vars = { who_of_line_4 = ["ann", "ben"] }
         [[scenario]] cookies = false on_error = "continue" keep_values = true
         [[scenario.step]] set = { who = "{fn.item({who_of_line_4}, {fn.add({fn.mod({user}, 2)}, 1)})}" } request = "GET /{who}"
     "#]].assert_eq(&steps(&[with_xml(&element("UserParameters", &[], ""), &lists), sampler("/${who}", "")]));
@@ -588,7 +588,7 @@ fn an_error_that_starts_the_next_loop_skips_the_pause() {
         approximate: ThreadGroup: steps that run once are not tried again after an error (line 3)
         [load] profile = "closed" processes = 1 iterations = 3
         [phases] warmup = "0s" load = "24h"
-        [workload] kind = "scenario" escape = false
+        [workload] kind = "scenario" allow_remote = [] escape = false
         [[scenario]] cookies = false on_failed_check = "end"
         [[scenario.step]] exactly_once = true
         [[scenario.step.step]] request = "GET /login"
@@ -615,7 +615,7 @@ fn number_formats_simple_xpaths_and_fixed_switches_are_translated() {
     let css =
         [("HtmlExtractor.refname", "c"), ("HtmlExtractor.expr", "p[id=a.b]"), ("HtmlExtractor.match_number", "1")];
     expect![[r#"
-        [workload] kind = "scenario" take_on_error = true escape = false
+        [workload] kind = "scenario" allow_remote = [] take_on_error = true escape = false
         [[scenario]] cookies = false on_error = "continue" keep_values = true
         [[scenario.step]] set = { n = "user_{fn.pad({random 1234567890123456781..1234567890123456789}, 3)}" }
         [[scenario.step]] request = "GET /{n}" take.x = { css = 'form > input[name="a.b"]', attribute = "value", default = "" } take.x_list = { css = 'form > input[name="a.b"]', attribute = "value", match = "all", default = "" } take.c = { css = 'p[id="a.b"]', optional = true }
@@ -670,7 +670,7 @@ fn basic_auth_has_its_domain_and_variables_may_be_numbered_from_zero() {
     let list =
         format!(r#"<collectionProp name="AuthManager.auth_list"><elementProp>{entry}</elementProp></collectionProp>"#);
     expect![[r#"
-        [workload] kind = "scenario" escape = false vars = { area = "priv", user_from_0 = ["ann", "bob"] }
+        [workload] kind = "scenario" allow_remote = [] escape = false vars = { area = "priv", user_from_0 = ["ann", "bob"] }
         [[scenario]] cookies = false on_error = "continue"
         [[scenario.step]] request = "GET /{area}/a" headers = ["Connection: close"] basic_auth = { user = 'CORP\{fn.item({user_from_0}, {fn.add({random 0..1}, 1)})}', password = "" } redirects = false
     "#]].assert_eq(&steps(&[

@@ -127,7 +127,7 @@ fn a_saved_plan_has_the_same_moves_when_it_is_searched_again() {
     for case in search.cases(&MOVES).iter().take(8) {
         let mut case = case.with_faults(|index| index % 5 != 4);
         case.faults.iter_mut().for_each(|fault| fault.began_ms = Some(1));
-        let text = search.plan.render_for_saving(&case, &[("kernel".into(), "6".into())].into()).unwrap();
+        let text = search.plan.render_for_saving(&case, &[("kernel".into(), "6".into())].into()).unwrap().text;
         let source = run::PlanSource { name: "plan", text: &text, ..Default::default() };
         assert_eq!(BasePlan::read(&source, false).unwrap().saved_case.unwrap().moves_toml(), case.moves_toml());
     }
