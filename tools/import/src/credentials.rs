@@ -47,14 +47,12 @@ static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
     .expect("a valid pattern")
 });
 
-/// Whether a header, parameter or field of this name holds a credential.
+/// Whether a field of this name holds a credential itself. One that only describes it, such as `token_type`, needs no
+/// variable.
 pub(crate) fn is_secret(name: &str) -> bool {
     const METADATA: &str = "type tokens url uri method length name label postman-token";
-    const KEYS: &str = "-key pwd userpass -signature appkey app_key licensekey license_key";
     let lower = name.to_lowercase();
-    let ends_in = |endings: &str| endings.split(' ').any(|ending| lower.ends_with(ending));
-    let is_key = matches!(&*lower, "sig" | "signature" | "appid") || (ends_in(KEYS) && !lower.contains("idempotency"));
-    (plan::secret::is_secret_name(name) || is_key) && !ends_in(METADATA)
+    plan::secret::is_secret_name(name) && !METADATA.split(' ').any(|ending| lower.ends_with(ending))
 }
 
 /// Whether a field has a credential written out. A short `key` is that of a store.

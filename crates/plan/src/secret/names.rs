@@ -53,7 +53,7 @@ impl Secrecy {
             parts.iter().any(|part| joined.contains(part)) || words.iter().any(|word| whole_words.contains(word))
         };
         let has_credential = has_any(&CREDENTIAL_PARTS, &CREDENTIAL_WORDS);
-        if !has_credential && !has_any(&POSSIBLE_PARTS, &POSSIBLE_WORDS) {
+        if !has_credential && !has_any(&POSSIBLE_PARTS, &POSSIBLE_WORDS) && !names_key(&name) {
             Secrecy::Public
         } else if METADATA_ENDINGS.split(' ').any(|ending| joined.ends_with(ending)) {
             Secrecy::Metadata
@@ -85,6 +85,13 @@ impl Secrecy {
             }
         }
     }
+}
+
+/// As APIs call their keys and signatures: `X-Functions-Key`, `sig`. The name is in lower case.
+fn names_key(name: &str) -> bool {
+    const ENDINGS: [&str; 5] = ["-key", "-signature", "appkey", "app_key", "pwd"];
+    let has_ending = ENDINGS.iter().any(|ending| name.ends_with(ending)) && !name.contains("idempotency");
+    has_ending || matches!(name, "sig" | "signature" | "appid")
 }
 
 /// Whether a header, column, field or parameter with this name may hold a credential.

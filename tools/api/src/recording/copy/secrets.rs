@@ -22,6 +22,8 @@ use crate::recording::source::{RecordedStep, Recording, password_inputs};
 const MIN_UNNAMED_BYTES: usize = 16;
 /// The values of a field like `show_password`.
 const SWITCH_VALUES: [&str; 6] = ["on", "off", "true", "false", "yes", "no"];
+/// The values of OAuth's `token_type_hint`.
+const TOKEN_TYPES: [&str; 2] = ["access_token", "refresh_token"];
 
 pub(super) struct RecordedSecret {
     pub value: String,
@@ -165,7 +167,7 @@ fn sent(step: &RecordedStep, password_inputs: &BTreeSet<String>) -> Vec<Occurren
         } else if secret.field.eq_ignore_ascii_case("authorization") {
             let token = secret.value.split(' ').next_back().filter(|token| basic.is_none() && is_distinctive(token));
             token.into_iter().for_each(|token| add("token", token, SecretKind::Token));
-        } else if is_distinctive(&secret.value) {
+        } else if is_distinctive(&secret.value) && !TOKEN_TYPES.contains(&secret.value.as_str()) {
             add(&secret.field, &secret.value, SecretKind::Token);
         }
     }

@@ -85,6 +85,7 @@ fn a_token_is_needed_only_if_the_application_does_not_issue_it() {
     check(&["GET /mail | | <a href='/confirm/TOKEN'>", "GET /confirm/TOKEN | |"], &[]);
     check(&["GET /mail | | <a href='/reset?token=TOKEN'>"], &[]);
     check(&["POST /buy | X-CSRF-Token: TOKEN |"], &[]);
+    check(&["POST /revoke | token_type_hint=refresh_token |"], &[]);
     check(&[with_token], &["RECORDED_TOKEN"]);
     check(&[r#"GET /skipped | | {"api_key":"TOKEN"}"#, "GET /me | X-Api-Key: TOKEN |"], &["RECORDED_API_KEY"]);
     check(&["GET /map?key=TOKEN | |", r#"POST /pay | {"pin":4711} |"#], &["RECORDED_KEY", "RECORDED_PIN"]);
