@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use base::io_error::at;
-use rustix::fs::{CWD, Mode, SeekFrom, XattrFlags};
+use rustix::fs::{CWD, FileType, Mode, SeekFrom, XattrFlags};
 
 #[derive(Default)]
 pub(crate) struct FileCopier {
@@ -42,7 +42,7 @@ impl FileCopier {
         })
     }
 
-    /// Copies anything but a folder. Sockets and devices are left out.
+    /// Copies anything but a folder. Sockets and devices are left out, except an overlay's mark of a removed file.
     pub fn copy_file(&mut self, from: &Path, to: &Path, modified: SystemTime) -> io::Result<()> {
         let source = from.symlink_metadata()?;
         let copied = match source.file_type() {
@@ -50,6 +50,9 @@ impl FileCopier {
             kind if kind.is_fifo() => {
                 rustix::fs::mkfifoat(CWD, to, Mode::RWXU)?;
                 copy_attributes(from, to)
+            }
+            kind if kind.is_char_device() && source.rdev() == 0 => {
+                Ok(rustix::fs::mknodat(CWD, to, FileType::CharacterDevice, Mode::empty(), 0)?)
             }
             kind if kind.is_file() => match self.earlier_copy(&source, to) {
                 Some(earlier) => fs::hard_link(earlier, to),

@@ -51,9 +51,23 @@ pub(crate) fn remove_name(call: &mut Syscall, storage: &mut Storage, env: &mut D
 pub(crate) fn rename(call: &mut Syscall, storage: &mut Storage, env: &mut DiskEnv) -> CallResult {
     let from = target(call, storage, env, PathArgument::old_name(call));
     let to = target(call, storage, env, PathArgument::new_name(call));
-    let (Some(from), Some(to)) = (from, to) else { return Ok(Outcome::Run) };
+    let (Some(mut from), Some(mut to)) = (from, to) else { return Ok(Outcome::Run) };
+    // Between two file systems a rename fails anyway.
+    if from.directory.st_dev == to.directory.st_dev {
+        prepare_move(storage, &mut from);
+        if rename_mode(call) == RenameMode::Exchange {
+            prepare_move(storage, &mut to);
+        }
+    }
     let Some(planned) = storage.plan_rename(env.caller, from, to, rename_mode(call)) else { return Ok(Outcome::Run) };
     execute_change(call, storage, env.caller, planned)
+}
+
+fn prepare_move(storage: &mut Storage, moved: &mut NameTarget) {
+    if moved.before.is_some_and(|stat| storage.may_be_original(&stat)) {
+        storage.prepare_rename(&moved.name);
+        moved.before = moved.name.stat();
+    }
 }
 
 pub(super) fn rename_mode(call: &Syscall) -> RenameMode {
