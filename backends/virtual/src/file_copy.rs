@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use base::io_error::at;
+use rustix::buffer::spare_capacity;
 use rustix::fs::{CWD, FileType, Mode, SeekFrom, XattrFlags};
 
 #[derive(Default)]
@@ -93,11 +94,12 @@ fn copy_content(from: &Path, to: &Path, modified: SystemTime) -> io::Result<()> 
 
 /// Copies the mode, and the extended attributes where both file systems have any.
 pub(crate) fn copy_attributes(from: &Path, to: &Path) -> io::Result<()> {
-    const MAX_VALUE_BYTES: usize = 64 << 10;
-    let mut names = vec![0; rustix::fs::listxattr(from, &mut [0u8; 0][..]).unwrap_or(0)];
-    let _ = rustix::fs::listxattr(from, &mut names[..]);
+    /// Of the list of names, and of a value.
+    const MAX_BYTES: usize = 64 << 10;
+    let mut names = Vec::<u8>::with_capacity(MAX_BYTES);
+    let _ = rustix::fs::listxattr(from, spare_capacity(&mut names));
     for name in names.split(|byte| *byte == 0).filter(|name| name.starts_with(b"user.")) {
-        let mut value = vec![0; MAX_VALUE_BYTES];
+        let mut value = vec![0; MAX_BYTES];
         let length = rustix::fs::getxattr(from, name, &mut value[..])?;
         let _ = rustix::fs::setxattr(to, name, &value[..length], XattrFlags::empty());
     }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use base::io_error::at;
-use rustix::fs::Access;
+use rustix::fs::{Access, XattrFlags};
 use rustix::mount::{MountFlags, UnmountFlags};
 use sut::RunError;
 use tracer::{PrivateCopy, World};
@@ -24,6 +24,9 @@ use crate::overlay::{Overlay, OverlayFolders, remove_unchanged, remove_whiteouts
 const SCRATCH: &str = "nodes/.project";
 /// The name of the changes in a saved start, and in `nodes` of the run folder.
 const NAME: &str = "project";
+/// The extended attribute of a subfolder that gets an overlay, unlike one that a node has removed and made again.
+/// Overlayfs hides the attributes with this prefix.
+const LAYER_MARK: &str = "user.overlay.assize";
 
 pub(crate) struct PrivateCopies {
     copies: Vec<FolderCopy>,
@@ -141,7 +144,7 @@ impl FolderCopy {
         if !self.mounts.is_empty() {
             rustix::mount::mount_bind(&self.changes, &self.view)?;
         }
-        let mut devices = Vec::new();
+        let mut overlays = Vec::new();
         for layer in self.layers(Path::new("")) {
             let folders = OverlayFolders {
                 upper: self.changes.join(&layer),
@@ -149,10 +152,9 @@ impl FolderCopy {
                 target: self.view.join(&layer),
             };
             self.overlays.push(Overlay::mount(folders, &[self.original.join(&layer)])?);
-            devices.push(self.view.join(layer).metadata()?.dev());
+            overlays.push(self.view.join(layer));
         }
-        devices.push(self.view.metadata()?.dev());
-        Ok(PrivateCopy { original: self.original.clone(), path: self.view.clone(), devices, added })
+        Ok(PrivateCopy { original: self.original.clone(), path: self.view.clone(), overlays, added })
     }
 
     /// Creates the upper layer, with what overlayfs cannot provide itself.
@@ -165,8 +167,11 @@ impl FolderCopy {
 
     fn copy_around_mounts(&self, folder: &Path) -> io::Result<()> {
         self.create_folder(folder)?;
-        if !self.has_mounts_below(folder) {
+        if self.mounts.is_empty() || !allows(&self.original.join(folder), Access::READ_OK) {
             return Ok(());
+        }
+        if !self.has_mounts_below(folder) {
+            return Ok(rustix::fs::setxattr(self.changes.join(folder), LAYER_MARK, b"", XattrFlags::empty())?);
         }
         for path in sorted_names(&self.original.join(folder)).iter().map(|name| folder.join(name)) {
             let original = self.original.join(&path);
@@ -185,17 +190,15 @@ impl FolderCopy {
         fs::set_permissions(self.changes.join(folder), fs::Permissions::from_mode(mode | 0o700))
     }
 
-    /// The outermost folders at or below this one that have no mounts below them.
+    /// The folders at or below this one that get an overlay.
     fn layers(&self, folder: &Path) -> Vec<PathBuf> {
         if !self.has_mounts_below(folder) {
-            return vec![folder.into()];
+            let is_marked = rustix::fs::lgetxattr(self.changes.join(folder), LAYER_MARK, &mut [0u8; 1]).is_ok();
+            let is_layer = self.mounts.is_empty() || (is_marked && is_folder(&self.original.join(folder)));
+            return Vec::from_iter(is_layer.then(|| folder.into()));
         }
         let children = sorted_names(&self.changes.join(folder)).into_iter().map(|name| folder.join(name));
-        let is_layer = |child: &PathBuf| {
-            let original = self.original.join(child);
-            is_folder(&self.changes.join(child)) && is_folder(&original) && allows(&original, Access::READ_OK)
-        };
-        children.filter(is_layer).flat_map(|child| self.layers(&child)).collect()
+        children.flat_map(|child| self.layers(&child)).collect()
     }
 
     fn has_mounts_below(&self, folder: &Path) -> bool {

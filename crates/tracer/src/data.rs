@@ -131,8 +131,8 @@ pub struct PrivateCopy {
     pub original: PathBuf,
     /// Where the copy is mounted, within the run's folder.
     pub path: PathBuf,
-    /// The device numbers of its overlays.
-    pub devices: Vec<u64>,
+    /// Where its overlays are mounted: at `path`, or on subfolders of it.
+    pub overlays: Vec<PathBuf>,
     /// The files and folders that the caller has put into it, relative to it.
     pub added: Vec<PathBuf>,
 }

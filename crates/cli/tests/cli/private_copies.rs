@@ -69,10 +69,10 @@ fn assert_unchanged(bench: &Bench) {
 }
 
 #[test]
-fn a_node_changes_only_its_copy_and_the_run_folder_keeps_that() {
+fn a_node_changes_only_its_copy_and_a_failed_run_keeps_that() {
     testkit::require!(virtual time);
     let bench = project(CHANGES);
-    run(&bench, &[]);
+    bench.assize(&["run", "plan.toml", "--set=tests.idle.command='false'"]).expect(1);
     assert_eq!(log(&bench), CHANGED);
     assert_unchanged(&bench);
     let kept = Command::new("find")
@@ -107,9 +107,8 @@ fn the_folder_of_a_plan_is_private_wherever_assize_starts() {
 fn the_fixture_shares_the_copy_and_a_test_command_has_the_real_folder() {
     testkit::require!(virtual time);
     let bench = project("echo node >>appended");
-    let fixture = "fixture.setup=['grep node appended', 'echo fixture >>appended']";
+    let fixture = "fixture.setup=['grep node appended', 'echo fixture >>appended', 'grep fixture appended']";
     run(&bench, &[fixture, "tests.idle.command=cp appended report"]);
-    assert_eq!(read(&bench, "runs/latest/nodes/project/data/appended"), "user\nnode\nfixture\n");
     assert_eq!(read(&bench, "report"), "user\n");
     assert_unchanged(&bench);
 }
@@ -175,6 +174,12 @@ fn mounts_in_the_project_are_private_too() {
         assert_eq!(log(&bench), CHANGED, "{mount}");
         assert_unchanged(&bench);
     }
+    let bench = project("echo $(cat appended data/nested created moved) $(ls removed renamed emptied/* 2>/dev/null)");
+    bench.write("setup.sh", CHANGES);
+    let script = r#"mount --bind data data; "$@" --set virtual.saved_start=true --set 'system.setup=sh setup.sh .'"#;
+    in_shell(&bench, &["unshare", "-Urm"], script).expect(0).says(&["an earlier first start"]);
+    assert_eq!(log(&bench), CHANGED);
+    assert_unchanged(&bench);
 }
 
 #[test]
@@ -278,4 +283,29 @@ fn a_search_finds_a_race_in_a_database_beside_the_code_and_leaves_that_alone() {
         assert!(fs::read(bench.path("tickets.db")).unwrap() == database, "{journal_mode}");
         assert!(!bench.path("tickets.db-wal").exists());
     }
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn each_execution_of_a_recording_begins_with_the_files_of_the_project() {
+    testkit::require!(virtual time);
+    let bench = Bench::outside_checkout();
+    fs::create_dir(bench.path("data")).unwrap();
+    bench.write("tickets.py", include_str!("har.py"));
+    bench.write("plan.toml", "system = { kind = 'command', start = 'python3 -S tickets.py serve {ip} {port} data' }");
+    let record = [
+        "run",
+        "plan.toml",
+        "--set=testbed=loopback",
+        "--record=walk.har",
+        "--",
+        "python3",
+        "tickets.py",
+        "walk",
+        "{addr}",
+    ];
+    bench.assize(&record).expect(0);
+    fs::remove_dir_all(bench.path("data")).and_then(|()| fs::create_dir(bench.path("data"))).unwrap();
+    bench.assize(&["explore", "plan.toml", "--har=walk.har", "--times=2", "--set=api.settle=1s"]).expect(0);
+    assert_eq!(fs::read_dir(bench.path("data")).unwrap().count(), 0);
 }

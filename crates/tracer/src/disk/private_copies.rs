@@ -1,5 +1,5 @@
 //! The files of a [`PrivateCopy`], which is an overlay of a user's folder. Programs must not notice that, so
-//! the tracer evens out what overlayfs does differently before a file is opened for writing or renamed.
+//! the tracer evens out what overlayfs does differently before a file is opened for writing, renamed or removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::OwnedFd;
@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use rustix::fs::{Access, Mode, OFlags, Stat};
+use rustix::io::Errno;
+use rustix::mount::UnmountFlags;
 
 use super::Storage;
 use super::initial_files::{replace_folder, sorted_children};
@@ -26,6 +28,8 @@ const DRAFT: &str = ".assize-draft";
 pub(super) struct PrivateFiles {
     folders: Vec<PathBuf>,
     pub devices: BTreeSet<u64>,
+    /// Those that have an overlay of their own, by its device.
+    subfolders: BTreeMap<u64, PathBuf>,
     /// A file that was copied up keeps its inode number only while the kernel caches it, so it stays open.
     copied_up: BTreeMap<FileId, OwnedFd>,
 }
@@ -33,12 +37,14 @@ pub(super) struct PrivateFiles {
 impl Storage {
     /// Forgets the files of earlier copies. The kernel may have given their device numbers to these.
     pub fn set_private_copies(&mut self, copies: &[PrivateCopy]) {
-        let devices = copies.iter().flat_map(|copy| &copy.devices).copied().filter(|device| *device != self.device);
-        let files = PrivateFiles {
-            folders: copies.iter().map(|copy| copy.path.clone()).collect(),
-            devices: devices.collect(),
-            copied_up: BTreeMap::new(),
-        };
+        let mut files = PrivateFiles::default();
+        for copy in copies {
+            files.folders.push(copy.path.clone());
+            files.devices.extend(device_of(&copy.path).filter(|device| *device != self.device));
+            let subfolders = copy.overlays.iter().filter(|path| **path != copy.path);
+            files.subfolders.extend(subfolders.filter_map(|path| Some((device_of(path)?, path.clone()))));
+        }
+        files.devices.extend(files.subfolders.keys());
         let earlier = std::mem::replace(&mut self.private, files).devices;
         self.inodes.retain(|file, _| !earlier.contains(&file.device) && !self.private.devices.contains(&file.device));
     }
@@ -75,6 +81,20 @@ impl Storage {
     /// Call before a thread renames a file or folder. If this fails, the kernel reports why.
     pub(super) fn prepare_rename(&mut self, name: &Name) {
         let _ = uninterrupted(|| self.make_renamable(&path_of(name)));
+    }
+
+    /// Removes a folder that has an overlay of its own, which the kernel would refuse. `None` for any other.
+    pub(super) fn remove_overlay(&mut self, folder: &Stat, parent: &Stat) -> Option<Result<(), Errno>> {
+        let path = self.private.subfolders.get(&folder.st_dev).filter(|_| parent.st_dev != folder.st_dev)?.clone();
+        if !sorted_children(&path).is_empty() {
+            return Some(Err(Errno::NOTEMPTY));
+        }
+        self.private.subfolders.remove(&folder.st_dev);
+        self.private.devices.remove(&folder.st_dev);
+        self.inodes.retain(|file, _| file.device != folder.st_dev);
+        // The removal of the mount point ends the mounts in the programs' namespaces.
+        let unmounted = rustix::mount::unmount(&path, UnmountFlags::DETACH);
+        Some(unmounted.and_then(|()| fs::remove_dir_all(&path).map_err(|_| Errno::IO)))
     }
 
     fn copy_up_if_writable(&mut self, path: &Path) -> io::Result<()> {
@@ -130,6 +150,10 @@ impl Storage {
             None => self.inodes.remove(&file_id(new)),
         };
     }
+}
+
+fn device_of(path: &Path) -> Option<u64> {
+    Some(rustix::fs::stat(path).ok()?.st_dev)
 }
 
 /// A path by which the tracer reaches a thread's file.

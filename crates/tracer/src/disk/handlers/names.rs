@@ -43,8 +43,18 @@ fn creates_device(call: &Syscall) -> bool {
 /// `unlink`, `unlinkat` and `rmdir`.
 pub(crate) fn remove_name(call: &mut Syscall, storage: &mut Storage, env: &mut DiskEnv) -> CallResult {
     let Some(target) = target(call, storage, env, PathArgument::old_name(call)) else { return Ok(Outcome::Run) };
+    if removes_folder(call)
+        && let Some(removed) = target.before.and_then(|folder| storage.remove_overlay(&folder, &target.directory))
+    {
+        return removed.map(|()| Outcome::Return(0));
+    }
     let Some(planned) = storage.plan_removal(env.caller, target) else { return Ok(Outcome::Run) };
     execute_change(call, storage, env.caller, planned)
+}
+
+fn removes_folder(call: &Syscall) -> bool {
+    let [_, _, flags, ..] = call.args;
+    call.number == nr::SYS_rmdir || (call.number == nr::SYS_unlinkat && flags as i32 & libc::AT_REMOVEDIR != 0)
 }
 
 /// `rename` and its variants.
