@@ -38,6 +38,8 @@ struct FolderCopy {
     original: PathBuf,
     /// The mount points below the original, relative to it.
     mounts: Vec<PathBuf>,
+    /// Relative to the original, if it lies in that.
+    run_folder: Option<PathBuf>,
     /// The upper layer.
     changes: PathBuf,
     /// Where the copy is mounted.
@@ -78,10 +80,11 @@ impl PrivateCopies {
         self.copies.iter().try_for_each(|it| FileCopier::default().copy_missing(&it.changes, &folder.join(&it.name)))
     }
 
-    /// The user's files that the changes hide.
+    /// The user's files that the changes hide, and the folders whose entries were copied.
     pub fn hidden_originals(&self) -> Vec<PathBuf> {
         let hidden = |copy: &FolderCopy| {
-            let changed = list(&copy.changes).into_iter().filter(|path| !is_folder(&copy.changes.join(path)));
+            let hides = |path: &PathBuf| copy.has_mounts_below(path) || !is_folder(&copy.changes.join(path));
+            let changed = list(&copy.changes).into_iter().filter(hides);
             Vec::from_iter(changed.map(|path| copy.original.join(path)))
         };
         self.copies.iter().flat_map(hidden).collect()
@@ -124,6 +127,7 @@ impl FolderCopy {
         FolderCopy {
             original: original.into(),
             mounts: below.filter_map(|point| Some(point.strip_prefix(original).ok()?.into())).collect(),
+            run_folder: run_folder.strip_prefix(original).ok().map(PathBuf::from),
             changes: run_folder.join("nodes").join(&name).join("data"),
             view: run_folder.join(SCRATCH).join(&name),
             name,
@@ -154,6 +158,8 @@ impl FolderCopy {
             self.overlays.push(Overlay::mount(folders, &[self.original.join(&layer)])?);
             overlays.push(self.view.join(layer));
         }
+        // The real run folder is mounted there. A saved start may be older than the folder of runs.
+        self.run_folder.iter().try_for_each(|folder| fs::create_dir_all(self.view.join(folder)))?;
         Ok(PrivateCopy { original: self.original.clone(), path: self.view.clone(), overlays, added })
     }
 

@@ -195,7 +195,11 @@ impl Storage {
 
     /// See [`World::pin_host_file`](crate::World::pin_host_file).
     pub fn pin_host_file(&mut self, stat: &Stat, key: u64, time: i128) {
-        self.inodes.entry(file_id(stat)).or_insert(Inode::pinned(key, time));
+        // A listing of its folder may have given it a record with its real number and time.
+        let is_replaceable = |inode: &Inode| !inode.is_virtual() && inode.modified == real_modification_time(stat);
+        if self.inodes.get(&file_id(stat)).is_none_or(is_replaceable) {
+            self.inodes.insert(file_id(stat), Inode::pinned(key, time));
+        }
     }
 
     fn next_inode(&mut self, caller: Caller) -> Inode {
