@@ -92,6 +92,7 @@ mod plans;
 mod positive_evidence;
 mod postgres;
 mod power;
+mod private_copies;
 mod private_files;
 mod private_runs;
 mod products;
