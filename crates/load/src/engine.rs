@@ -62,7 +62,7 @@ pub struct Engine<W: Transport = Sockets> {
     redirects: bool,
     timeout: Duration,
     spin: Duration,
-    warm: bool,
+    rotation: Option<usize>,
     seed: Seed,
     /// This engine's share of the operations, processes and connections.
     shard: Shard,
@@ -138,7 +138,7 @@ impl<W: Transport> Engine<W> {
             redirects: options.redirects,
             timeout: options.timeout,
             spin: if W::REAL { options.spin.budget(shard.of) } else { Duration::ZERO },
-            warm: options.warm,
+            rotation: options.rotation,
             seed: options.seed.derive("targets"),
             shard,
             next_index: 0,
@@ -300,7 +300,7 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
         let (base, count) = (engine.next_index, engine.processes.count());
         let (phase, drain) = (stage.phase, stage.drain);
         let (mut source, generator) = Sources::new(stage, start, base, count, engine.shard)?;
-        source.keep_warm(engine.warm);
+        source.limit_rotation(engine.rotation);
         // Each further pair of a process and a node may start a client program. Waiting is cheaper in virtual time.
         if !W::REAL && engine.target == TargetPolicy::Fixed {
             source.fix_nodes(engine.nodes);

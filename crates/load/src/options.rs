@@ -37,10 +37,9 @@ pub struct EngineOptions {
     pub redirects: bool,
     /// Whether to spin before an arrival.
     pub spin: Spin,
-    /// Whether an open loop reuses the most recently freed process instead of the longest idle one.
-    /// Most connections then stay idle, as in a typical HTTP connection pool, and the few in use
-    /// stay in the CPU's caches.
-    pub warm: bool,
+    /// How many processes of an open loop take turns, if not all of them. The others send only while
+    /// these are busy, so their connections are not opened without need.
+    pub rotation: Option<usize>,
     /// The seed of `target`'s random choices.
     pub seed: Seed,
     /// Client programs to use instead of the endpoints. Each connection is one program.
@@ -64,7 +63,7 @@ impl EngineOptions {
             balance: None,
             redirects: true,
             spin: Spin::Auto,
-            warm: false,
+            rotation: None,
             seed: Seed::default(),
             programs: None,
         }

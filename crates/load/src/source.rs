@@ -69,7 +69,7 @@ pub struct OpenLoop {
     queue: VecDeque<(u64, Time)>,
     free: VecDeque<u32>,
     /// The most recently freed process sends next.
-    warm: bool,
+    rotation: Option<usize>,
     /// [`Generator::burst`].
     burst: u64,
 }
@@ -122,7 +122,7 @@ impl OpenLoop {
     fn new(mut cursor: ArrivalCursor, load: LoadState, processes: usize) -> Self {
         let next = cursor.due(load.shard.nth(0)).map(|after| load.start + after);
         let free = (0..processes as u32).collect();
-        OpenLoop { load, cursor, admitted: 0, next, queue: VecDeque::new(), free, warm: false, burst: 1 }
+        OpenLoop { load, cursor, admitted: 0, next, queue: VecDeque::new(), free, rotation: None, burst: 1 }
     }
 
     /// When the next arrival is due, if one is within the stage.
@@ -370,10 +370,10 @@ impl Source<'_> {
         }
     }
 
-    /// See [`EngineOptions::warm`](crate::EngineOptions::warm).
-    pub fn keep_warm(&mut self, warm: bool) {
+    /// See [`EngineOptions::rotation`](crate::EngineOptions::rotation).
+    pub fn limit_rotation(&mut self, rotation: Option<usize>) {
         if let Source::Open(open) = self {
-            open.warm = warm;
+            open.rotation = rotation;
         }
     }
 
@@ -390,8 +390,10 @@ impl Source<'_> {
     pub fn freed(&mut self, process: u32, now: Time) {
         self.load().into_iter().for_each(|load| load.graceful.busy = load.graceful.busy.saturating_sub(1));
         match self {
-            Source::Open(open) if open.warm => open.free.push_front(process),
-            Source::Open(open) => open.free.push_back(process),
+            Source::Open(open) => match open.rotation.filter(|rotation| *rotation <= open.free.len()) {
+                Some(rotation) => open.free.insert(rotation.saturating_sub(1), process),
+                None => open.free.push_back(process),
+            },
             Source::Closed(closed) => closed.think(now + closed.think, process),
             Source::List(list) => list.free.push_back((now, process)),
         }

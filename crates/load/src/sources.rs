@@ -169,8 +169,8 @@ impl<'a> Sources<'a> {
         }
     }
 
-    pub(crate) fn keep_warm(&mut self, warm: bool) {
-        self.all_mut().for_each(|source| source.keep_warm(warm));
+    pub(crate) fn limit_rotation(&mut self, rotation: Option<usize>) {
+        self.all_mut().for_each(|source| source.limit_rotation(rotation));
     }
 
     pub(crate) fn fix_nodes(&mut self, nodes: usize) {

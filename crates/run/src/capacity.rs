@@ -23,8 +23,10 @@ const DEFAULT_START_RATE: f64 = 100.0;
 /// The run that confirms a rate is so many times as long as the others.
 const CONFIRMATION_FACTOR: u32 = 4;
 
-/// The objectives of a plan that has none for latency.
-const DEFAULT_OBJECTIVES: [(&str, &str); 2] = [("objectives.p99", "100ms"), ("objectives.error_share", "1%")];
+/// The objective of a plan that has none for latency.
+const DEFAULT_LATENCY: (&str, &str) = ("objectives.p99", "100ms");
+/// Unlike the default of a run, it also counts the operations that were never sent.
+const DEFAULT_ERRORS: (&str, &str) = ("objectives.error_share", "1%");
 
 /// A plan that is run at one rate after another, without its faults and admin operations.
 pub struct CapacityPlan {
@@ -71,12 +73,10 @@ impl CapacityPlan {
         let is_linear = |it: &Sessions| !(0..parsed.generator.steps().len()).any(|step| it.marks_iterations(step));
         let has_default_objectives = !parsed.objectives.iter().any(|it| matches!(it, Objective::Latency(..)));
         let limits_errors = parsed.objectives.iter().any(|it| matches!(it, Objective::ErrorShare(_)));
-        let missing = match (has_default_objectives, limits_errors) {
-            (false, _) => &[][..],
-            (true, true) => &DEFAULT_OBJECTIVES[..1],
-            (true, false) => &DEFAULT_OBJECTIVES[..],
-        };
-        let mut plan = plan.with(missing.iter().copied());
+        let mut plan = plan.with(has_default_objectives.then_some(DEFAULT_LATENCY));
+        if !limits_errors {
+            plan = plan.with([DEFAULT_ERRORS]);
+        }
         // A rate objective is compared with the capacity, so it must not stop a single run.
         if parsed.objectives.iter().any(|it| matches!(it, Objective::Rate(_))) {
             plan = plan.with([("objectives.stop_early", "false")]);

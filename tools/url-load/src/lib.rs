@@ -190,6 +190,10 @@ pub struct LoadExtras {
     pub unix_socket: Option<PathBuf>,
     /// HTTP/2, gRPC and WebSocket.
     pub protocol: LoadProtocol,
+    /// The statuses of 400 and above that are no errors.
+    pub expected_statuses: Vec<u16>,
+    /// How many connections of an open loop take turns, if not all of them.
+    pub rotation: Option<usize>,
 }
 
 /// The results of the load: in total, by server and by agent.
@@ -219,6 +223,12 @@ pub struct LoadOutcome {
     pub statuses: Vec<(u16, u64)>,
     /// Bytes of their bodies.
     pub bytes: u64,
+    /// See [`LoadExtras::expected_statuses`].
+    pub expected_statuses: Vec<u16>,
+}
+
+fn is_good_status(status: u16, expected: &[u16]) -> bool {
+    Response::is_good_status(status) || expected.contains(&status)
 }
 
 /// The share of its responses that a server which keeps up has sent when the load ends.
@@ -230,9 +240,13 @@ impl LoadOutcome {
         self.report.counts.errors().filter(|(kind, _)| *kind != ErrorKind::Unexpected)
     }
 
-    /// The number of responses with a status below 400, or gRPC's `OK`.
+    /// The number of responses with a status below 400, an expected one, or gRPC's `OK`.
     pub fn good(&self) -> u64 {
-        self.statuses.iter().filter(|(status, _)| Response::is_good_status(*status)).map(|(_, count)| count).sum()
+        self.statuses.iter().filter(|(status, _)| self.is_good(*status)).map(|(_, count)| count).sum()
+    }
+
+    pub(crate) fn is_good(&self, status: u16) -> bool {
+        is_good_status(status, &self.expected_statuses)
     }
 
     /// [`LoadOutcome::good`] responses per second. If the server has fallen behind, the time in which
@@ -306,7 +320,7 @@ pub fn run_load_with(
     Ok(LoadResults {
         is_interrupted: false,
         address_notes,
-        outcome: LoadOutcome { report, statuses, bytes },
+        outcome: LoadOutcome { report, statuses, bytes, expected_statuses: extras.expected_statuses.clone() },
         servers: engine.servers(),
         clients: engine.client_stats(),
         agents: Default::default(),
@@ -347,7 +361,13 @@ fn engine_options(
     };
     let requests: Arc<[Vec<u8>]> = targets.iter().map(request).collect();
     let events = extras.protocol.events.clone().map(Arc::new);
-    let request = FixedRequest { requests, head: config.method == "HEAD", events, responses: Arc::clone(responses) };
+    let request = FixedRequest {
+        requests,
+        head: config.method == "HEAD",
+        events,
+        expected_statuses: extras.expected_statuses.clone(),
+        responses: Arc::clone(responses),
+    };
     let (protocol, servers) = (extras.protocol.clone(), targets.len());
     let make = move |_group| protocol.client(&request);
     let mut options = EngineOptions::new(targets.iter().map(|target| target.address).collect(), make);
@@ -356,7 +376,7 @@ fn engine_options(
     options.redirects = targets::pages(&targets).iter().all(|page| *page == 0);
     options.processes = config.processes;
     options.timeout = config.timeout;
-    options.warm = true;
+    options.rotation = extras.rotation;
     Ok((options, tls))
 }
 
@@ -435,6 +455,7 @@ struct FixedRequest {
     requests: Arc<[Vec<u8>]>,
     head: bool,
     events: Option<Arc<EventRules>>,
+    expected_statuses: Vec<u16>,
     responses: Arc<ResponseCounts>,
 }
 
@@ -447,7 +468,8 @@ impl Exchange for FixedRequest {
         self.responses.statuses[usize::from(response.status).min(999)].fetch_add(1, Ordering::Relaxed);
         self.responses.has_any.store(true, Ordering::Relaxed);
         // An error status is an answer with a service time, but it meets no latency objective.
-        let error = if Response::is_good_status(response.status) { ErrorKind::None } else { ErrorKind::Unexpected };
+        let is_good = is_good_status(response.status, &self.expected_statuses);
+        let error = if is_good { ErrorKind::None } else { ErrorKind::Unexpected };
         Completion { error, ..Completion::ok(0) }
     }
 

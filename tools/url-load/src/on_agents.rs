@@ -49,7 +49,7 @@ pub fn run_load_on_agents(
         is_interrupted: false,
         address_notes,
         first_error,
-        outcome: LoadOutcome { report, statuses, bytes },
+        outcome: LoadOutcome { report, statuses, bytes, expected_statuses: extras.expected_statuses.clone() },
         servers: team.servers(),
         clients: team.client_stats(),
         agents: team.report(),

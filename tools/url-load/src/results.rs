@@ -7,6 +7,7 @@ use report::{Check, ErrorCount, RunResults, Verdict, checks};
 
 use crate::{LoadObjective, LoadOutcome, LoadResults};
 
+const USUAL_ERRORS: &str = "errors <= 1%";
 const INTERRUPTED: &str = "the load was interrupted";
 
 impl LoadOutcome {
@@ -36,7 +37,7 @@ pub fn run_results(load: &LoadResults, objectives: &[LoadObjective]) -> RunResul
     results.measured(&measured, &report.lateness, &report.trust());
     results.add_client_stats(&clients, &measured);
     results.add_request_times(&clients);
-    let statuses = outcome.statuses.iter().filter(|(status, _)| matches!(status, 1..100 | 400..));
+    let statuses = outcome.statuses.iter().filter(|(status, _)| !outcome.is_good(*status));
     let statuses = statuses.map(|(status, count)| (format!("status {status}"), *count));
     let errors = statuses.chain(outcome.unanswered().map(|(kind, count)| (kind.to_string(), count)));
     results.errors = errors.map(|(kind, count)| ErrorCount { kind, count }).collect();
@@ -58,12 +59,26 @@ pub fn run_results(load: &LoadResults, objectives: &[LoadObjective]) -> RunResul
     results.checks.push(Check { model: checks::STEPS.into(), verdict, reason, ..Check::default() });
     if !objectives.iter().any(LoadObjective::limits_errors) {
         results.checks.extend(checks::streams_stay_open(&clients, "`--objective 'errors < 1%'`"));
+        if outcome.good() > 0 && results.reasons.is_empty() {
+            results.objectives.extend(too_many_errors(outcome));
+        }
     }
     if results.reasons.is_empty() {
         results.diagnosis.bottleneck = bottleneck(outcome, &measured, objectives);
     }
     results.conclude();
     results
+}
+
+/// The objective on errors that holds unless the user has one, if it is missed.
+fn too_many_errors(outcome: &LoadOutcome) -> Option<report::Objective> {
+    let result = LoadObjective::parse(USUAL_ERRORS).expect("it is an objective").result(outcome);
+    let percent = (outcome.error_share() * 100.0).ceil();
+    let mut reason = format!("to allow that, add `--objective 'errors <= {percent}%'`");
+    if let Some((status, _)) = outcome.statuses.iter().find(|(status, _)| *status >= 400 && !outcome.is_good(*status)) {
+        reason += &format!(", or `--expect-status {status}` if that is no error");
+    }
+    (result.standing == report::ObjectiveStatus::Missed).then_some(report::Objective { reason, ..result })
 }
 
 fn bottleneck(outcome: &LoadOutcome, measured: &Measurement, objectives: &[LoadObjective]) -> Option<Bottleneck> {
@@ -83,7 +98,9 @@ mod tests {
         let [ended, drained] = [10_000, drained_ms].map(|ms| base::Time::ZERO + Duration::from_millis(ms));
         let mut report = load::StageReport { ended, drained, answered_in_time, ..Default::default() };
         report.counts.answered = 500;
-        LoadOutcome { report, statuses: vec![(200, 500)], bytes: 0 }.measurement().achieved_rate
+        LoadOutcome { report, statuses: vec![(200, 500)], bytes: 0, expected_statuses: Vec::new() }
+            .measurement()
+            .achieved_rate
     }
 
     #[test]

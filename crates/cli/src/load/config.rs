@@ -11,6 +11,10 @@ use super::LoadOptions;
 const DEFAULT_OPEN_CONNECTIONS: usize = 256;
 const DEFAULT_CLOSED_PROCESSES: usize = 64;
 
+/// Without `--processes`, an open loop sends through so many connections in turn. A balancer of
+/// connections then spreads the load over its replicas, and a slow rate opens few connections.
+const USUAL_ROTATION: usize = 32;
+
 /// The load that a command line describes. Agents call it too.
 pub fn read_config<'a>(
     urls: &[String],
@@ -20,6 +24,8 @@ pub fn read_config<'a>(
     let parse = if options.unix_socket.is_some() { LoadTarget::parse_unresolved } else { LoadTarget::parse };
     let (mut targets, mut extras) = (url_load::parse_replicas(urls, parse)?, LoadExtras::default());
     extras.shape.stages.clone_from(&options.stages);
+    extras.expected_statuses.clone_from(&options.expect_status);
+    extras.rotation = options.processes.is_none().then_some(USUAL_ROTATION);
     extras.shape.count = options.requests.map(|count| count as u64);
     extras.certificate = options.cert.as_ref().map(|cert| (cert.clone(), options.key.as_ref().unwrap_or(cert).clone()));
     (extras.sni, extras.unix_socket) = (options.sni.clone(), options.unix_socket.clone());

@@ -66,9 +66,12 @@ pub struct LoadOptions {
     #[arg(long, value_name = "TIME", default_value = "5s")]
     pub timeout: String,
     /// What must be reached, like `p99 < 20ms`, `rate > 4k/s` or `errors < 1%`; can be repeated.
-    /// Missed: exit code 1
+    /// Missed: exit code 1 [default: at most 1 % errors]
     #[arg(long, value_name = "OBJECTIVE")]
     pub objective: Vec<String>,
+    /// Statuses of 400 and above that are no errors, like `404,409`
+    #[arg(long, value_name = "STATUSES", value_delimiter = ',', value_parser = clap::value_parser!(u16).range(100..600))]
+    pub expect_status: Vec<u16>,
     /// Trust the certificates of this PEM file instead of this machine's
     #[arg(long, value_name = "FILE")]
     pub ca: Option<PathBuf>,

@@ -1,7 +1,9 @@
 //! Tests `assize load` against local HTTP and HTTPS servers, and `assize balance`.
 
+use std::collections::HashSet;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal};
@@ -183,4 +185,36 @@ fn rules_of_balancing_are_compared_and_drawn() {
     assert!(p99("least-loaded") < p99("two-choices") && p99("two-choices") < p99("random"), "{found}");
     assert_eq!(std::fs::read_to_string(page).expect("a page").matches("<svg").count(), 7);
     bench.assize(&["balance", "--load", "100%"]).refuses(64, &["grow for ever"]);
+}
+
+#[test]
+#[ignore = "wall clock: cargo xtask test"]
+fn errors_fail_a_load_unless_they_are_allowed_or_expected() {
+    let server = server();
+    let urls = ["/", "/broken"].map(|path| format!("http://{}{path}", server.address));
+    let bench = Bench::new();
+    let load =
+        |options: &[&str]| bench.assize(&[&["load", &urls[0], &urls[1], "-n", "40", "-c", "2"], options].concat());
+    load(&[]).expect(1).says(&["MISSED", "`--objective 'errors <= 50%'`", "`--expect-status 500`"]);
+    load(&["--objective", "errors <= 50%"]).expect(0);
+    load(&["--expect-status", "500", "--objective", "p99 < 5s"]).expect(0);
+}
+
+#[test]
+#[ignore = "wall clock: cargo xtask test"]
+fn a_fixed_rate_is_spread_over_the_connections() {
+    let connections_used = |options: &[&str]| {
+        // The server has a thread for each connection.
+        let threads = Arc::new(Mutex::new(HashSet::new()));
+        let seen = Arc::clone(&threads);
+        let server = Server::start(move |_| {
+            seen.lock().expect("no poison").insert(std::thread::current().id());
+            ("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n".into(), Then::Keep)
+        });
+        let url = format!("http://{}/", server.address);
+        Bench::new().assize(&[&["load", &url, "--rate", "100/s", "-n", "60"], options].concat()).expect(0);
+        threads.lock().expect("no poison").len()
+    };
+    assert_eq!(connections_used(&["-c", "50"]), 50);
+    assert!(connections_used(&[]) >= 32);
 }

@@ -39,6 +39,7 @@ mod container;
 mod damage;
 mod drafts;
 mod early_stop;
+mod earned_passes;
 mod endings;
 mod exhaustive;
 mod explore;

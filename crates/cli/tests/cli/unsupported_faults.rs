@@ -1,5 +1,5 @@
 //! Tests faults that the testbed cannot inject. They are known before the run starts, and are
-//! either left out with a note or, with `--strict`, make the run fail to start.
+//! either left out, so that the run cannot pass, or, with `--strict`, make the run fail to start.
 
 use std::os::unix::fs::PermissionsExt;
 
@@ -33,21 +33,23 @@ target = "random"
 fn an_unsupported_fault_is_left_out_and_reported_everywhere() {
     let bench = Bench::exclusive();
     bench.write("reach.toml", PLAN);
-    let ended = bench.assize(&["run", "reach.toml"]).expect(0);
+    let ended = bench.assize(&["run", "reach.toml"]).expect(2);
     let (before, after) = ended.out.split_once("all nodes serve").expect("it starts");
     assert!(before.contains("fault #1 clock leader cannot be injected here and is left out"), "{before}");
     assert!(before.contains("--set testbed=simulated"), "the way out: {before}");
-    assert!(after.contains("VALID, WITHOUT 1 OF 2 FAULTS"), "{after}");
+    assert!(after.contains("UNKNOWN, WITHOUT 1 OF 2 FAULTS") && after.contains(r#"untested = ["clock"]"#), "{after}");
 
     let results = bench.results();
-    assert_eq!((&results["verdict"], &results["exit_code"]), (&"valid".into(), &0.into()));
+    assert_eq!((&results["verdict"], &results["exit_code"]), (&"unknown".into(), &2.into()));
+    assert_eq!(results["untested"][0]["kind"], "left-out-fault");
     assert_eq!((&results["left_out"][0]["id"], &results["left_out"][0]["kind"]), (&1.into(), &"clock".into()));
     assert_eq!(results["faults"].as_array().map(Vec::len), Some(1));
     let text = |name: &str| std::fs::read_to_string(bench.path("runs/latest").join(name)).expect("the report");
     assert!(text("junit.xml").contains("name=\"#1 clock leader\" time=\"0.000\"><skipped message="));
-    assert!(text("report.html").contains("<h1>Valid, without 1 of 2 faults</h1>"));
+    assert!(text("report.html").contains("<h1>Unknown, without 1 of 2 faults</h1>"));
 
-    let many = bench.assize(&["run", "reach.toml", "--times", "1", "--quiet"]).expect(0);
+    let many =
+        bench.assize(&["run", "reach.toml", "--times", "1", "--quiet", "--set", r#"untested = ["clock"]"#]).expect(0);
     assert!(many.out.contains("valid seed 1, without 1 of 2 faults"), "{}", many.out);
 }
 

@@ -350,8 +350,8 @@ finding_kinds! {
 
     // The history. Its anomalies are in the table of `AnomalyType`.
 
-    /// The final reads do not show acknowledged writes. That fails the run if the model or
-    /// `objectives.lost_writes` forbids it.
+    /// The final reads do not show acknowledged writes. That fails the run unless both
+    /// the model and `objectives.lost_writes` allow it.
     LostWrites = "lost-writes", Data {
         fields: [count],
         title: ["{count=1} acknowledged write is lost", "{count} acknowledged writes are lost"],
