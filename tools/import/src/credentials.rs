@@ -52,7 +52,9 @@ static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
 pub(crate) fn is_secret(name: &str) -> bool {
     const METADATA: &str = "type tokens url uri method length name label postman-token";
     let lower = name.to_lowercase();
-    plan::secret::is_secret_name(name) && !METADATA.split(' ').any(|ending| lower.ends_with(ending))
+    // A header like `X-Shop-Key` may be no credential, but a needless variable costs less than a leak.
+    let may_be_key = lower.ends_with("-key") && !lower.contains("idempotency");
+    (plan::secret::is_secret_name(name) || may_be_key) && !METADATA.split(' ').any(|ending| lower.ends_with(ending))
 }
 
 /// Whether a field has a credential written out. A short `key` is that of a store.

@@ -87,11 +87,10 @@ impl Secrecy {
     }
 }
 
-/// As APIs call their keys and signatures: `X-Functions-Key`, `sig`. The name is in lower case.
+/// As APIs call their keys and signatures: `X-Hub-Signature`, `appid`. The name is in lower case.
 fn names_key(name: &str) -> bool {
-    const ENDINGS: [&str; 5] = ["-key", "-signature", "appkey", "app_key", "pwd"];
-    let has_ending = ENDINGS.iter().any(|ending| name.ends_with(ending)) && !name.contains("idempotency");
-    has_ending || matches!(name, "sig" | "signature" | "appid")
+    const ENDINGS: [&str; 4] = ["-signature", "appkey", "app_key", "pwd"];
+    ENDINGS.iter().any(|ending| name.ends_with(ending)) || matches!(name, "sig" | "signature" | "appid")
 }
 
 /// Whether a header, column, field or parameter with this name may hold a credential.
