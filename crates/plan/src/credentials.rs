@@ -44,7 +44,8 @@ impl Document {
 
 impl Table<'_> {
     /// If the template in `setting` holds a secret, a form of it that can be part of a command line:
-    /// a secret that is written out is replaced by one of the [`hidden_credentials`](crate::secret::hidden_credentials).
+    /// a secret that is written out is replaced by one of the
+    /// [`hidden_credentials`](crate::secret::hidden_credentials).
     pub fn secret_template(&self, setting: &str, template: &str) -> Option<String> {
         let mut secrets = self.document.secrets.borrow_mut();
         let setting = format!("{}.{setting}", self.path());

@@ -154,7 +154,8 @@ fn fields_of_responses_with_secret_names_are_redacted() {
     assert_no_leak(&bench, &output);
     assert!(read(&bench, "runs/latest/results.json").contains("refresh_token"));
 
-    let login = "workload.kind = 'scenario'\n[[workload.scenario]]\nname = 'login'\n[[workload.scenario.step]]\nrequest = 'POST /login'\n";
+    let login = "workload.kind = 'scenario'\n[[workload.scenario]]\nname = 'login'\n\
+                 [[workload.scenario.step]]\nrequest = 'POST /login'\n";
     bench.write("plan.toml", &format!("{SYSTEM}{login}"));
     let output = bench.assize(&["try", "plan.toml"]).expect(0);
     assert!(output.out.contains(r#""refresh_token": "[redacted]", "token_type": "bearer""#), "{}", output.out);

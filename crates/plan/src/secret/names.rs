@@ -43,7 +43,8 @@ impl Secrecy {
         const POSSIBLE_PARTS: [&str; 5] = ["credential", "authorization", "cookie", "accesskey", "sessionid"];
         const POSSIBLE_WORDS: [&str; 6] = ["auth", "bearer", "csrf", "jwt", "session", "sid"];
         const METADATA_ENDINGS: &str = "address algorithm command count dir domain endpoint expiry file header host \
-            label length lifetime limit method mode name path policy port provider server service sock timeout ttl type";
+            label length lifetime limit method mode name path policy port provider server service sock timeout ttl \
+            type";
 
         // A tokenizer splits text for a language model.
         let name = name.to_lowercase().replace("tokenizer", "");
