@@ -92,7 +92,7 @@ fn the_data_decides_and_not_the_status() {
     let access = "security.access.identities={ a = { user = 'a', password = 'not-for-reports', read = ['k'] } }";
     assert_eq!(check(&bench, "access", &[access, "system.vars.habits=login-page"]), "undecided");
     let stored = std::fs::read_to_string(bench.path("runs/latest/plan.toml")).expect("a plan");
-    assert!(stored.contains("[redacted]") && !stored.contains("not-for-reports"), "{stored}");
+    assert!(stored.contains("{env.ASSIZE_PASSWORD}") && !stored.contains("not-for-reports"), "{stored}");
     let set = [access, "system.vars.habits=login-page", "security.access.identities.a.password='{secret.token}'"];
     assert_eq!(check(&bench, "access", &set), "failed access-not-granted");
 }

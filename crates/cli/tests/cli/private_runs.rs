@@ -161,7 +161,7 @@ fn fields_of_responses_with_secret_names_are_redacted() {
     assert!(output.out.contains(r#""refresh_token": "[redacted]", "token_type": "bearer""#), "{}", output.out);
     assert_no_leak(&bench, &output);
 
-    bench.write("plan.toml", &format!("{SYSTEM}{login}json = {{ '/refresh_token' = 'none' }}\n"));
+    bench.write("plan.toml", &format!("{SYSTEM}{login}check.json = {{ '/refresh_token' = 'none' }}\n"));
     assert_no_leak(&bench, &bench.assize(&["run", "plan.toml"]).expect(1));
 }
 
