@@ -436,7 +436,9 @@ class ChildRun:
         stored = json.loads((self.folder / finished["folder"] / "results.json").read_bytes())
         reasons = stored["reasons"]
         closed_ports = [note for note in stored["notes"] if "pytest-xdist" in note]
-        summary = "\n  ".join([f"the run is {finished['verdict']}: {folder / 'report.html'}", *reasons, *closed_ports])
+        blocked_hosts = [note for note in stored["notes"] if "system.allow_hosts" in note]
+        headline = f"the run is {finished['verdict']}: {folder / 'report.html'}"
+        summary = "\n  ".join([headline, *reasons, *closed_ports, *blocked_hosts])
         if "passed" not in results and finished["verdict"] == "unknown" and len(reasons) == 1:
             return {"summary": summary, "outcome": "skipped"}
         return {"summary": summary, "outcome": "passed" if exit_code == 0 else "failed"}

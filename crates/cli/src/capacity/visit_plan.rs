@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use compose_system::ComposeSystem;
+use compose_system::{ComposeSystem, Egress};
 use import::{RecordedVisit, VisitChanges};
 use plan::Document;
 use plan::toml_text::{list, string};
@@ -74,7 +74,7 @@ impl VisitPlan {
         plan.isolate(&read(&plan)?, har)?;
         if !has_no_route_out(&read(&plan)?) {
             return Err(usage(
-                "with `--har` the services must have no route out; leave `testbed` and `system.offline` out",
+                "with `--har` the services must have no route out; leave `testbed`, `system.offline` and `system.allow_hosts` out",
             ));
         }
         Ok(plan)
@@ -116,6 +116,10 @@ impl VisitPlan {
     fn isolate(&mut self, read: &RunPlan, har: &str) -> CliResult<()> {
         if matches!(read.system.info().launch, sut::Launch::Attached(_)) || read.testbed == ssh_backend::BACKEND.name {
             return Err(usage(RUNNING_SERVER));
+        }
+        // A host that may get one recorded visit must not get thousands.
+        if !read.system.info().allowed_hosts.is_empty() {
+            self.add([("system.allow_hosts", "[]")]);
         }
         let Some(system) = ComposeSystem::from_deployment(&*read.system.deployment) else {
             self.add([("testbed", "namespaces")]);
@@ -161,7 +165,7 @@ fn is_latency(key: &str) -> bool {
 
 fn has_no_route_out(plan: &RunPlan) -> bool {
     match ComposeSystem::from_deployment(&*plan.system.deployment) {
-        Some(system) => system.egress == compose_system::Egress::Blocked,
+        Some(system) => system.egress == Egress::Blocked && plan.system.info().allowed_hosts.is_empty(),
         None => plan.testbed == "namespaces",
     }
 }

@@ -173,7 +173,9 @@ fn describe(counts: RecordingCounts) -> String {
 
 fn next_command(subcommand: &str, target: &str, har: &Path, set: &[Setting]) -> String {
     let mut line = format!("assize {subcommand} {} --har {}", shell_word(target), shell_word(&har.to_string_lossy()));
-    for (key, value) in set {
+    // A replay has no route out.
+    let opens_route = |key: &str| matches!(key.trim(), "system.offline" | "system.allow_hosts");
+    for (key, value) in set.iter().filter(|(key, _)| !opens_route(key)) {
         line += &format!(" --set {}", shell_word(&format!("{key}={value}")));
     }
     line
