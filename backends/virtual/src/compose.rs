@@ -6,7 +6,7 @@
 //! - `networks`: the addresses and names of the machines, which `name_files` writes into `/etc`.
 //! - `addresses`: changes them during a run.
 //! - `files`: the roots, volumes and other mounts, in the folders of the machines.
-//! - `disk`: fills those folders, from an `overlay` of the image and a `saved_disk`, and from `host_paths`.
+//! - `disk`: fills those folders, from an overlay of the image and a `saved_disk`, and from `host_paths`.
 //! - `source_files`: makes the mounted files look the same in every checkout.
 //! - `supervisor`: starts, health checks and restarts, on the virtual clock.
 //! - `upgrades`: the containers that replace those of the services during a run.
@@ -50,7 +50,6 @@ mod image_progress;
 mod limits;
 mod name_files;
 mod networks;
-mod overlay;
 mod privileges;
 mod replay_mounts;
 mod saved_disk;
@@ -255,13 +254,14 @@ impl VirtualProject {
         };
         let covered = container.mounts.iter().filter_map(|mount| mount.target.strip_prefix("/").ok());
         let skipped = Vec::from_iter(covered.chain(SYSTEM_FOLDERS.map(Path::new)).map(|it| container.root.join(it)));
+        let is_skipped = |path: &Path| skipped.iter().any(|folder| folder == path) && path.is_dir();
         let mut found =
-            if container.is_read_only { Vec::new() } else { database_files::find(&container.root, &skipped) };
+            if container.is_read_only { Vec::new() } else { database_files::find(&container.root, &is_skipped) };
         for source in container.mounts.iter().filter(|mount| !mount.is_read_only).flat_map(|mount| &mount.source) {
             // If the file alone is mounted, the service has its WAL elsewhere than we would look for it.
             let lacks_wal = source.is_file() && database_files::has_wal(source);
             if self.disks.iter().any(|disk| source.starts_with(&disk.data)) && !lacks_wal {
-                found.extend(database_files::find(source, &[]));
+                found.extend(database_files::find(source, &|_| false));
             }
         }
         found

@@ -17,6 +17,7 @@ use crate::compose::VirtualProject;
 use crate::cost::Stopwatch;
 use crate::events::EventWatcher;
 use crate::host::ProgramHost;
+use crate::private_copies::PrivateCopies;
 use crate::reset_data::ResetData;
 use crate::stdio::StdioLinks;
 
@@ -63,6 +64,8 @@ pub(crate) struct SharedState {
     pub(crate) fork: Option<(Time, base::Seed)>,
     /// Present if the system is a Compose project.
     pub(crate) project: Option<Rc<VirtualProject>>,
+    /// Present if the nodes are programs of this machine in virtual time.
+    pub(crate) private_copies: Option<PrivateCopies>,
     /// It outlives the cluster, because it may be a layer of the disks.
     pub(crate) reset_data: Option<ResetData>,
     pub(crate) stopwatch: Stopwatch,
@@ -87,6 +90,7 @@ impl SharedState {
             calls: None,
             fork: None,
             project: None,
+            private_copies: None,
             reset_data: None,
             stopwatch: Stopwatch::default(),
             received: Fingerprint::new(),

@@ -10,14 +10,15 @@ const WRITE_VERSION: usize = 18;
 /// The size of a database is a multiple of this.
 const MIN_PAGE_BYTES: u64 = 512;
 
-/// Those at or below a path, in order. It follows no symbolic link, and enters none of the `skipped` folders.
-pub(crate) fn find(path: &Path, skipped: &[PathBuf]) -> Vec<PathBuf> {
+/// Those at or below a path, in order. It follows no symbolic link, and leaves out what `is_skipped` below it.
+pub(crate) fn find(path: &Path, is_skipped: &dyn Fn(&Path) -> bool) -> Vec<PathBuf> {
     let mut found = Vec::new();
     let mut pending = vec![path.to_path_buf()];
     while let Some(path) = pending.pop() {
         let Ok(file) = path.symlink_metadata() else { continue };
-        if file.is_dir() && !skipped.contains(&path) {
-            pending.extend(fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path()));
+        if file.is_dir() {
+            let children = fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path());
+            pending.extend(children.filter(|child| !is_skipped(child)));
         } else if file.is_file() && file.len() > 0 && file.len() % MIN_PAGE_BYTES == 0 && header(&path).is_some() {
             found.push(path);
         }
@@ -49,6 +50,6 @@ mod tests {
         fs::write(outside.path().join("owner.db"), &database).unwrap();
         std::os::unix::fs::symlink(outside.path(), own.path().join("folder")).unwrap();
         std::os::unix::fs::symlink(outside.path().join("owner.db"), own.path().join("link.db")).unwrap();
-        assert_eq!(find(own.path(), &[]), [own.path().join("state")]);
+        assert_eq!(find(own.path(), &|_| false), [own.path().join("state")]);
     }
 }

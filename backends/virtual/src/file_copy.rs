@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use base::io_error::at;
-use rustix::fs::{CWD, Mode, SeekFrom, XattrFlags};
+use rustix::buffer::spare_capacity;
+use rustix::fs::{CWD, FileType, Mode, SeekFrom, XattrFlags};
 
 #[derive(Default)]
 pub(crate) struct FileCopier {
@@ -42,7 +43,7 @@ impl FileCopier {
         })
     }
 
-    /// Copies anything but a folder. Sockets and devices are left out.
+    /// Copies anything but a folder. Sockets and devices are left out, except whiteouts.
     pub fn copy_file(&mut self, from: &Path, to: &Path, modified: SystemTime) -> io::Result<()> {
         let source = from.symlink_metadata()?;
         let copied = match source.file_type() {
@@ -51,6 +52,7 @@ impl FileCopier {
                 rustix::fs::mkfifoat(CWD, to, Mode::RWXU)?;
                 copy_attributes(from, to)
             }
+            _ if is_whiteout(&source) => create_whiteout(to),
             kind if kind.is_file() => match self.earlier_copy(&source, to) {
                 Some(earlier) => fs::hard_link(earlier, to),
                 None => copy_content(from, to, modified).and_then(|()| copy_attributes(from, to)),
@@ -90,15 +92,25 @@ fn copy_content(from: &Path, to: &Path, modified: SystemTime) -> io::Result<()> 
 
 /// Copies the mode, and the extended attributes where both file systems have any.
 pub(crate) fn copy_attributes(from: &Path, to: &Path) -> io::Result<()> {
-    const MAX_VALUE_BYTES: usize = 64 << 10;
-    let mut names = vec![0; rustix::fs::listxattr(from, &mut [0u8; 0][..]).unwrap_or(0)];
-    let _ = rustix::fs::listxattr(from, &mut names[..]);
+    /// Of the list of names, and of a value.
+    const MAX_BYTES: usize = 64 << 10;
+    let mut names = Vec::<u8>::with_capacity(MAX_BYTES);
+    let _ = rustix::fs::listxattr(from, spare_capacity(&mut names));
     for name in names.split(|byte| *byte == 0).filter(|name| name.starts_with(b"user.")) {
-        let mut value = vec![0; MAX_VALUE_BYTES];
+        let mut value = vec![0; MAX_BYTES];
         let length = rustix::fs::getxattr(from, name, &mut value[..])?;
         let _ = rustix::fs::setxattr(to, name, &value[..length], XattrFlags::empty());
     }
     fs::set_permissions(to, from.metadata()?.permissions())
+}
+
+/// Whether it is an overlay's mark of a removed file.
+pub(crate) fn is_whiteout(file: &Metadata) -> bool {
+    file.file_type().is_char_device() && file.rdev() == 0
+}
+
+pub(crate) fn create_whiteout(path: &Path) -> io::Result<()> {
+    Ok(rustix::fs::mknodat(CWD, path, FileType::CharacterDevice, Mode::empty(), 0)?)
 }
 
 /// The names in a folder, in order; none if it is no folder.

@@ -4,7 +4,7 @@
 use std::io;
 
 use base::Time;
-use tracer::{ConnectionId, Event, Exit, Program, ProgramId, World};
+use tracer::{ConnectionId, Event, Exit, Program, ProgramId, ProjectView, World};
 
 use crate::pipes::PipedProcesses;
 
@@ -63,8 +63,8 @@ impl ProgramHost {
         }
     }
 
-    pub(crate) fn start_test(&mut self, program: &Program) -> io::Result<ProgramId> {
-        self.world_mut().ok_or(io::ErrorKind::Unsupported)?.start_test(program)
+    pub(crate) fn start_test(&mut self, program: &Program, view: ProjectView) -> io::Result<ProgramId> {
+        self.world_mut().ok_or(io::ErrorKind::Unsupported)?.start_test(program, view)
     }
 
     pub(crate) fn start_piped(&mut self, node: usize, program: &Program) -> io::Result<(ProgramId, ConnectionId)> {

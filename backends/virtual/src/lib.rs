@@ -32,6 +32,7 @@ use self::cost::{CostPart, RunCost, Stopwatch};
 use self::early_end::EarlyEnd;
 use self::event_loop::VirtualRun;
 use self::host::ProgramHost;
+use self::private_copies::PrivateCopies;
 pub use self::real_time_hint::REAL_TIME_HINT;
 use self::stages::VirtualStages;
 use self::stdio::StdioLinks;
@@ -64,7 +65,9 @@ mod launcher;
 mod livelock;
 mod network;
 mod noexec;
+mod overlay;
 mod pipes;
+mod private_copies;
 mod probes;
 mod real_time_hint;
 mod replays;
@@ -424,8 +427,14 @@ fn run(
         Some(guard) if wall_clock => ProgramHost::wall_clock(plan.system.nodes(), guard.tag()),
         _ => ProgramHost::Virtual(Box::new(world(settings, plan, project.as_deref(), &folder)?)),
     };
+    let mut private_copies = None;
     if let Some(world) = world.world_mut() {
         install_disks(settings, plan, project.as_deref(), world, journal, &mut stopwatch.cost)?;
+        if project.is_none() && !settings.tests.are_alone {
+            set_user(plan, world, journal)?;
+            let saved = plan.system.fixture.restore.as_deref();
+            private_copies = Some(PrivateCopies::install(&checkout::private_folders(plan)?, &folder, saved, world)?);
+        }
     }
     stopwatch.charge(CostPart::Files);
     plan.start_date = world.world().map(tracer::World::start_date);
@@ -442,6 +451,7 @@ fn run(
     let recorder = Recorder::for_virtual_time(&journal.folder().file("history"), 0, &clock)?;
     let shared = Rc::new(RefCell::new(shared_state(world, settings, plan, stop)));
     shared.borrow_mut().project.clone_from(&project);
+    shared.borrow_mut().private_copies = private_copies;
     shared.borrow_mut().stopwatch = stopwatch;
     shared.borrow_mut().record_calls(journal.folder())?;
     let outcome = run_phases(settings, plan, stop, journal, &site, &shared, recorder);
@@ -477,13 +487,16 @@ fn begin(
         &[settings.base.note(plan.system.driver.stdio_protocol(), wall_clock)],
     )?;
     journal.left_out(left_out)?;
-    if let Some(user) = &plan.system.info().user
-        && !wall_clock
-        && testbed::is_root()
+    Ok(())
+}
+
+/// Applies `system.user`.
+fn set_user(plan: &RunPlan, world: &mut tracer::World, journal: &mut Journal<'_>) -> Result<(), RunError> {
+    if let Some(user) = plan.system.info().user.as_deref().filter(|user| !["root", "0"].contains(user))
+        && !world.run_nodes_as(user)?
     {
         journal.note(format!(
-            "`system.user` has no effect in virtual time: the nodes do not run as `{user}`, and may change the files \
-             that root owns; start assize as another user to prevent that"
+            "only root can run nodes as `{user}`: they have the rights of the user who started assize"
         ))?;
     }
     Ok(())
@@ -559,6 +572,13 @@ fn leave_nodes(
         project.tidy();
     }
     shared.reset_data = None;
+    let makes_snapshot = plan.settings.has("fixture.snapshots") && plan.system.fixture.restore.is_none();
+    if let Some(copies) = shared.private_copies.take()
+        && makes_snapshot
+    {
+        // That folder becomes the snapshot.
+        copies.save(&journal.folder().file("nodes"))?;
+    }
     shared.stopwatch.charge(CostPart::Files);
     determinism::record(&shared.world, shared.world.client_node(), journal)
 }

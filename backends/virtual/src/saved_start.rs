@@ -2,8 +2,8 @@
 //! those disks.
 //!
 //! That first start has a fixed seed and the default world, so it is the same for every run, and on a
-//! machine without the cache. Its folder has `start.json`, the disk of each machine by its index, and
-//! the values of `{init.NAME}`, which belong to those disks.
+//! machine without the cache. Its folder has `start.json`, the disk of each machine by its index, what
+//! the nodes have changed in the project, and the values of `{init.NAME}`, which belong to those disks.
 
 use std::collections::BTreeMap;
 use std::hash::{Hash as _, Hasher as _};
@@ -96,6 +96,7 @@ pub(crate) fn key(plan: &RunPlan, date: Option<SystemTime>, project: Option<u64>
         plan.system.programs().files().hash(&mut key);
     }
     (std::env::current_dir().ok(), std::env::var_os("PATH")).hash(&mut key);
+    crate::checkout::private_folders(plan).ok().hash(&mut key);
     InputFile::read(Path::new("/proc/self/exe"), true).version.hash(&mut key);
     key.finish()
 }
@@ -182,10 +183,15 @@ pub(crate) fn save(nodes: &VirtualCluster<'_>, run: &Folder) -> Result<(), RunEr
             }
         }
     }
+    let hidden = shared.private_copies.as_ref().map(|copies| copies.save(&folder)).transpose()?;
     let began = run.file("plan.toml").metadata()?;
     let input = |(path, used): (&PathBuf, &HostFileUse)| (path.clone(), InputFile::after_use(path, *used, &began));
+    let mut used = world.host_files().clone();
+    // No node has written to those, and a later change of one must not stay hidden.
+    let hidden = hidden.into_iter().flatten();
+    used.extend(hidden.filter(|path| path.to_str().is_some()).map(|path| (path, HostFileUse::Content)));
     let seconds = world.now().seconds().ceil() as u64;
-    let description = StartDescription { seconds, inputs: world.host_files().iter().map(input).collect() };
+    let description = StartDescription { seconds, inputs: used.iter().map(input).collect() };
     Ok(fs::write(folder.join(DESCRIPTION), serde_json::to_vec(&description).map_err(io::Error::from)?)?)
 }
 

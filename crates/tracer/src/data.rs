@@ -124,6 +124,28 @@ impl ContainerMount {
     }
 }
 
+/// A folder that programs outside containers see in place of one of the user's.
+#[derive(Clone, Debug)]
+pub struct PrivateCopy {
+    /// The user's folder.
+    pub original: PathBuf,
+    /// Where the copy is mounted, within the run's folder.
+    pub path: PathBuf,
+    /// Where its overlays are mounted: at `path`, or on subfolders of it.
+    pub overlays: Vec<PathBuf>,
+    /// The files and folders that the caller has put into it, relative to it.
+    pub added: Vec<PathBuf>,
+}
+
+/// Which files a program outside containers finds in the user's folders.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProjectView {
+    /// The user's own.
+    Original,
+    /// Those of the [private copies](PrivateCopy), if there are any.
+    Private,
+}
+
 /// A user and a group, by their ids.
 pub type FileOwner = [u32; 2];
 

@@ -92,7 +92,7 @@ pub use data::{
     BYTECODE_FOLDER, Breakpoint, BusyThread, Checkpoint, ConnectionId, Container, ContainerMount, ContainerUser, Crash,
     DiskModel, Event, EventObserver, Exit, FileOwner, FileState, FirstCall, HOME, HoldStats, HostFileUse, LinkStats,
     LogLine, MachineFaultStats, ModuleCoverage, NodeEvent, NodeObserver, Nondeterminism, Options, PowerCutReport,
-    PowerCutStats, Program, ProgramId, ResourceLimit, TracerStats, address, name,
+    PowerCutStats, PrivateCopy, Program, ProgramId, ProjectView, ResourceLimit, TracerStats, address, name,
 };
 pub use disk::DamageScope;
 pub use interfaces::{NetworkInterface, NodeNetworks};

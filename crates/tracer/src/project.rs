@@ -16,7 +16,7 @@ const MOUNT_POINT: &str = "path";
 /// Each start of a program pays for them.
 const MAX_LINKS_PER_FOLDER: usize = 1_000;
 /// Programs have their own of these.
-const PRIVATE_FOLDERS: [&str; 3] = ["/tmp", "/dev/shm", HOME];
+pub(crate) const PRIVATE_FOLDERS: [&str; 3] = ["/tmp", "/dev/shm", HOME];
 
 pub(crate) struct ProjectPath {
     pub real: PathBuf,

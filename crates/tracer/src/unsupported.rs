@@ -47,6 +47,8 @@ methods! {
     start_as_children(&mut Self);
     isolate_from_caller(&mut Self);
     isolate_from_checkout(&mut Self, &std::path::Path, &[String], std::time::SystemTime) -> io::Result<()>;
+    set_private_copies(&mut Self, Vec<crate::PrivateCopy>);
+    run_nodes_as(&mut Self, &str) -> io::Result<bool>;
     with_fixed_paths(&Self, &str) -> String;
     pin_host_file(&mut Self, &std::path::Path, u64, std::time::SystemTime);
     shows_hardware_randomness(&Self) -> bool;
@@ -135,7 +137,7 @@ methods! {
     end_flow(&mut Self, u32, base::NodeId) -> u64;
     begin_hold(&mut Self, u32, usize, &fault::Hold);
     end_hold(&mut Self, u32, usize) -> crate::HoldStats;
-    start_test(&mut Self, &Program) -> io::Result<ProgramId>;
+    start_test(&mut Self, &Program, crate::ProjectView) -> io::Result<ProgramId>;
     start_tests_as_children(&mut Self);
     begin_test_hold(&mut Self, &fault::Hold, bool);
     end_test_hold(&mut Self) -> crate::HoldStats;

@@ -88,7 +88,7 @@ pub(crate) const COMMAND: Section = Section {
             "user",
             "a name",
             "whoever runs assize",
-            "the user that nodes run as if root runs assize, for servers that refuse root; `{dir}` belongs to that user. Not in virtual time",
+            "the user that nodes run as if root runs assize, for servers that refuse root; `{dir}` belongs to that user",
         ),
         field(
             "env",

@@ -7,7 +7,7 @@ use std::path::Path;
 use base::NodeId;
 use runner::{CommandHost, HostCommand, ServiceSandbox};
 use sut::{Site, System};
-use tracer::{Exit, World};
+use tracer::{Exit, ProjectView, World};
 
 use super::VirtualCluster;
 
@@ -25,8 +25,9 @@ impl CommandHost for VirtualCluster<'_> {
                 program.env.clone_from(&command.env);
                 program.env.extend_from_slice(&self.test_variables);
                 program.log.clone_from(&command.output);
+                let view = if command.test.is_some() { ProjectView::Original } else { ProjectView::Private };
                 let world = &mut self.shared.borrow_mut().world;
-                world.start_test(&program).map_err(|error| tracer::setup_hint(&error))?
+                world.start_test(&program, view).map_err(|error| tracer::setup_hint(&error))?
             }
         };
         if self.limits_polling

@@ -12,6 +12,7 @@ use tracer::World;
 
 use super::VirtualCluster;
 use crate::database_files;
+use crate::private_copies::PrivateCopies;
 use crate::reset_data::NODE_FOLDERS;
 
 impl ServiceSandbox for VirtualCluster<'_> {
@@ -29,12 +30,14 @@ impl ServiceSandbox for VirtualCluster<'_> {
     }
 
     fn database_files(&self, service: &str) -> Vec<PathBuf> {
-        if let Some(project) = &self.shared.borrow().project {
+        let shared = self.shared.borrow();
+        if let Some(project) = &shared.project {
             return project.database_files(service);
         }
         let node = NodeId::all(self.running.len()).find(|node| node.to_string() == service);
         let folders = node.into_iter().flat_map(|node| NODE_FOLDERS.map(|name| self.node_folder(node).join(name)));
-        folders.flat_map(|folder| database_files::find(&folder, &[])).collect()
+        let own = folders.flat_map(|folder| database_files::find(&folder, &|_| false));
+        own.chain(shared.private_copies.iter().flat_map(PrivateCopies::database_files)).collect()
     }
 
     fn announce_change(&mut self, file: &Path) -> Result<(), String> {

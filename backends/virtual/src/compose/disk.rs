@@ -5,7 +5,7 @@
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
-use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, PermissionsExt as _};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -14,10 +14,10 @@ use images::{Image, create_folders};
 use tracer::{FileOwner, World};
 
 use super::host_paths;
-use super::overlay::{Overlay, WORK_FOLDER};
 use super::saved_disk::SavedDisk;
 use super::source_files::SourceFiles;
 use crate::file_copy::{FileCopier, is_folder, sorted_names};
+use crate::overlay::{Overlay, WORK_FOLDER, remove_unchanged, remove_whiteouts};
 
 /// The folder of `/etc/hosts`, secrets and the like. It is removed after the run.
 pub(super) const GENERATED: &str = "generated";
@@ -133,7 +133,8 @@ impl MachineDisk {
             Some(saved) => layers.insert(0, saved.files.clone()),
             None => {}
         }
-        let refusal = Overlay::mount(&self.data, &layers).map(|overlay| self.overlay.replace(Some(overlay))).err();
+        let refusal =
+            Overlay::mount_as_disk(&self.data, &layers).map(|overlay| self.overlay.replace(Some(overlay))).err();
         if refusal.is_some() {
             // An overlay would have had mount options of its own.
             if let Some(hint) = crate::noexec::node_folder_hint(&self.data) {
@@ -224,33 +225,5 @@ fn copy_up(layer: &Path, merged: &Path) {
     let _ = std::os::unix::fs::lchown(merged, None, None);
     if is_folder(layer) && is_folder(merged) {
         sorted_names(layer).iter().for_each(|name| copy_up(&layer.join(name), &merged.join(name)));
-    }
-}
-
-/// An overlay marks a removed file with a character device.
-fn remove_whiteouts(folder: &Path) {
-    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-        match entry.file_type() {
-            Ok(kind) if kind.is_dir() => remove_whiteouts(&entry.path()),
-            Ok(kind) if kind.is_char_device() => drop(fs::remove_file(entry.path())),
-            _ => {}
-        }
-    }
-}
-
-fn remove_unchanged(copy: &Path, original: &Path) {
-    for entry in fs::read_dir(copy).into_iter().flatten().flatten() {
-        let path = entry.path();
-        let original = original.join(entry.file_name());
-        let (Ok(new), Ok(old)) = (entry.metadata(), original.symlink_metadata()) else { continue };
-        let is_same_link = new.is_symlink() && path.read_link().ok() == original.read_link().ok();
-        if new.is_dir() && old.is_dir() {
-            remove_unchanged(&path, &original);
-            let _ = fs::remove_dir(path);
-        } else if is_same_link
-            || (new.len(), new.mtime(), new.mtime_nsec()) == (old.len(), old.mtime(), old.mtime_nsec())
-        {
-            let _ = fs::remove_file(path);
-        }
     }
 }

@@ -19,11 +19,8 @@ use tracer::World;
 
 use super::disk::{InitialFile, MachineDisk};
 use super::service::ServiceSpec;
-use crate::checkout::time_of_sources;
+use crate::checkout::{is_generated, is_installation, time_of_sources};
 use crate::file_copy::{is_folder, sorted_names};
-
-/// A folder with one of these is an environment of Python or conda.
-const MARKS_OF_INSTALLATION: [&str; 2] = ["pyvenv.cfg", "conda-meta"];
 
 #[derive(Default)]
 pub(super) struct SourceFiles {
@@ -110,15 +107,6 @@ fn list(source: &Path, checkout: &Path) -> Vec<PathBuf> {
         }
     }
     found
-}
-
-fn is_installation(folder: &Path) -> bool {
-    MARKS_OF_INSTALLATION.iter().any(|mark| folder.join(mark).exists())
-}
-
-fn is_generated(path: &Path) -> bool {
-    let is_cache = || path.ends_with(".git") || path.join("CACHEDIR.TAG").exists();
-    is_folder(path) && (is_cache() || is_installation(path) || holds_runs(path))
 }
 
 /// By the project's `.gitignore` files, without the caller's own patterns. Empty outside a repository.

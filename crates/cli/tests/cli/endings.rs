@@ -59,18 +59,18 @@ step = [{ request = "GET /search" }]
 "#;
 
 const TESTS: &str = r#"
-tests.first = { command = "echo {addr} >address; main/first_write", when = "before" }
+tests.first = { command = "echo {addr} >/tmp/address; main/first_write", when = "before" }
 tests.api = { command = "main/serial_driver_read", may_fail = true }
 tests.last = { command = "main/eventually_kept", when = "after" }
 "#;
 
 const TEMPLATE: &str = r#"
-fixture.setup = ["echo {addr} >address"]
+fixture.setup = ["echo {addr} >/tmp/address"]
 tests.all = { template = "main", may_fail = true }
 "#;
 
 const JOB: &str = r#"
-fixture.setup = ["echo {addr} >address; main/first_write"]
+fixture.setup = ["echo {addr} >/tmp/address; main/first_write"]
 workload.kind = "job"
 client = { kind = "job", command = "main/serial_driver_read", timeout = "3s" }
 "#;
@@ -79,7 +79,7 @@ fn bench() -> Bench {
     let bench = Bench::new();
     bench.write("store.py", include_str!("endings.py"));
     std::fs::create_dir(bench.path("main")).unwrap();
-    let curl = format!("curl -fsS -m 1 --noproxy '*' http://$(cat '{}')/set", bench.path("address").display());
+    let curl = "curl -fsS -m 1 --noproxy '*' http://$(cat /tmp/address)/set";
     for (name, rest) in
         [("first_write", "-d 7"), ("serial_driver_read", "&& sleep 0.3"), ("eventually_kept", "| grep 7")]
     {

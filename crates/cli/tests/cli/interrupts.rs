@@ -47,7 +47,8 @@ objectives = { model = "linearizable", lost_writes = 0, rate = "1000/s", p50 = "
 "#;
 
 /// One Redis is linearizable. Two that know nothing of each other are not.
-fn plan(testbed: &str, phase: &Phase) -> String {
+/// The fixture leaves its `marks` outside the project, of which it has only a copy in virtual time.
+fn plan(testbed: &str, phase: &Phase, marks: &Bench) -> String {
     let is_broken = phase.verdict == "invalid";
     let nodes = if is_broken { &["n1", "n2"][..] } else { &["n1"] };
     let system = match testbed {
@@ -64,11 +65,17 @@ fn plan(testbed: &str, phase: &Phase) -> String {
             nodes.len()
         ),
     };
-    let setup = if phase.name == "setup" { "'touch in-setup; while sleep 1; do :; done'" } else { "" };
+    let touch = |name: &str| format!("touch {}", marks.path(name).display());
+    let setup = if phase.name == "setup" {
+        format!("'{}; while sleep 1; do :; done'", touch("in-setup"))
+    } else {
+        String::new()
+    };
+    let teardown = touch("torn-down");
     let hosts = if testbed == "ssh" { "ssh = { hosts = ['h1'], max_silence = '60s' }" } else { "" };
     format!(
         "system = {{ {system} }}\nclient = {{ kind = 'resp', target = 'any', processes = 4 }}\n{hosts}\n\
-         fixture = {{ setup = [{setup}], teardown = ['touch torn-down'], timeout = '24h' }}\n{COMMON}"
+         fixture = {{ setup = [{setup}], teardown = ['{teardown}'], timeout = '24h' }}\n{COMMON}"
     )
 }
 
@@ -93,19 +100,20 @@ fn check_table(testbed: &str, chosen: impl Fn(usize, usize) -> bool) {
         for (_, phase) in PHASES.iter().enumerate().filter(|(index, _)| chosen(signal_index, *index)) {
             eprintln!("{testbed}: {signal:?} during {}", phase.name);
             let bench = Bench::new();
-            bench.write("plan.toml", &plan(testbed, phase));
+            let marks = Bench::outside_checkout();
+            bench.write("plan.toml", &plan(testbed, phase, &marks));
             if let Some(Some(image)) = &image {
                 let service = format!("{{ image: {}, command: {REDIS}, stop_grace_period: 0s }}", image.name());
                 let second = if phase.verdict == "invalid" { format!(", n2: {service}") } else { String::new() };
                 bench.write("compose.yaml", &format!("services: {{ n1: {service}{second} }}"));
             }
-            cut_short(&bench, testbed, signal, phase);
+            cut_short(&bench, &marks, testbed, signal, phase);
             all_outputs_show(&bench, phase);
         }
     }
 }
 
-fn cut_short(bench: &Bench, testbed: &str, signal: Signal, phase: &Phase) {
+fn cut_short(bench: &Bench, marks: &Bench, testbed: &str, signal: Signal, phase: &Phase) {
     let chosen = format!("testbed={testbed}");
     let assize = bench.command(&with_settings(&["run", "plan.toml", "--set", &chosen], phase.set));
     let mut command = Command::new("env");
@@ -120,7 +128,7 @@ fn cut_short(bench: &Bench, testbed: &str, signal: Signal, phase: &Phase) {
     let mut run = KillOnDrop(command.spawn().expect("it starts"));
     let read = |name: &str| fs::read_to_string(bench.path(name)).unwrap_or_default();
     let has_commands = testbed != "simulated";
-    let in_setup = || phase.name != "setup" || !has_commands || bench.path("in-setup").exists();
+    let in_setup = || phase.name != "setup" || !has_commands || marks.path("in-setup").exists();
     wait_until(bench, || read("runs/latest/events.jsonl").contains(phase.event) && in_setup());
 
     // A terminal signals the whole process group.
@@ -137,7 +145,7 @@ fn cut_short(bench: &Bench, testbed: &str, signal: Signal, phase: &Phase) {
     assert!(output.contains(&format!("\n{} · ", phase.verdict.to_uppercase())), "{output}");
     assert_eq!(bench.results()["verdict"], phase.verdict, "the run itself has written its results");
     assert!(read("runs/latest/report.html").contains("the run did not finish: it was interrupted"));
-    assert_eq!(bench.path("torn-down").exists(), has_commands, "{output}");
+    assert_eq!(marks.path("torn-down").exists(), has_commands, "{output}");
     assert_eq!(read("runs/latest/faults.jsonl").lines().count(), usize::from(phase.name == "kill"), "it is healed");
 }
 
@@ -251,7 +259,7 @@ fn in_a_suite() {
     for (signal, phase) in [Signal::TERM, Signal::KILL].into_iter().flat_map(|it| [(it, &PHASES[3]), (it, &PHASES[4])])
     {
         let bench = Bench::new();
-        bench.write("plan.toml", &plan("loopback", phase));
+        bench.write("plan.toml", &plan("loopback", phase, &bench));
         let case = "[[case]]\nid = 'one'\nplan = 'plan.toml'\nset = { testbed = 'loopback', phases.settle = '24h' }";
         bench.write("suite.toml", case);
         let mut command = bench.command(&["suite", "suite.toml"]);

@@ -91,6 +91,7 @@ mod plans;
 mod positive_evidence;
 mod postgres;
 mod power;
+mod private_copies;
 mod private_files;
 mod products;
 mod protocols;

@@ -85,8 +85,11 @@ fn data_of_an_earlier_run_is_no_anomaly() {
     testkit::require!(virtual time);
     for kind in KINDS {
         let bench = bench(kind);
-        check(&bench, &["run"], &["system.vars.folder=."], 0, "VALID");
-        check(&bench, &["run", "try"], &["system.vars.folder=."], 2, "`[system]` has no `{dir}`");
+        // In the project, each run would have a copy of its own.
+        let outside = Bench::outside_checkout();
+        let folder = format!("system.vars.folder={}", outside.path("").display());
+        check(&bench, &["run"], &[&folder], 0, "VALID");
+        check(&bench, &["run", "try"], &[&folder], 2, "`[system]` has no `{dir}`");
     }
 }
 

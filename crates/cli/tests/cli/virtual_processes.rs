@@ -72,5 +72,5 @@ fn settings_without_their_usual_effect_get_a_warning() {
     let output = output.expect(0);
     let text = output.out + &output.err;
     assert!(text.contains("`PATH` comes before `system.path`"), "{text}");
-    assert_eq!(text.contains("`system.user` has no effect"), rustix::process::geteuid().is_root(), "{text}");
+    assert_eq!(text.contains("only root can run nodes as `nobody`"), !rustix::process::geteuid().is_root(), "{text}");
 }

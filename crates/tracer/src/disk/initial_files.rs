@@ -93,7 +93,8 @@ impl Storage {
     }
 
     pub(super) fn is_overlay(&self, device: u64) -> bool {
-        self.initial.values().any(|files| files.overlay_device == Some(device))
+        self.private.devices.contains(&device)
+            || self.initial.values().any(|files| files.overlay_device == Some(device))
     }
 
     /// The disk on which this is an initial file, if it has no record yet.
@@ -240,15 +241,8 @@ impl Storage {
         if !file_type(&old).is_dir() || !self.initial[&node].is_in_layer(path) {
             return Ok(());
         }
-        let children = sorted_children(path);
-        children.iter().try_for_each(|child| self.make_movable(child))?;
-        let draft = self.draft(node);
-        fs::create_dir(&draft)?;
-        for child in children {
-            fs::rename(&child, draft.join(child.file_name().unwrap_or_default()))?;
-        }
-        rustix::fs::chmod(&draft, Mode::from_raw_mode(old.st_mode))?;
-        fs::rename(draft, path)?;
+        sorted_children(path).iter().try_for_each(|child| self.make_movable(child))?;
+        replace_folder(path, &old, &self.draft(node))?;
         self.inodes.remove(&file_id(&old));
         let new = file_id(&rustix::fs::lstat(path)?);
         self.forget_alias(new);
@@ -279,6 +273,16 @@ impl InitialFiles {
     }
 }
 
+/// Moves the content of a folder into a new one, which begins as `draft` and then takes its name.
+pub(super) fn replace_folder(path: &Path, old: &Stat, draft: &Path) -> io::Result<()> {
+    fs::create_dir(draft)?;
+    for child in sorted_children(path) {
+        fs::rename(&child, draft.join(child.file_name().unwrap_or_default()))?;
+    }
+    rustix::fs::chmod(draft, Mode::from_raw_mode(old.st_mode))?;
+    fs::rename(draft, path)
+}
+
 /// Opens the folder that an overlay covers.
 fn open_upper_layer(folder: &Path) -> io::Result<OwnedFd> {
     let flags = OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::OPEN_TREE_CLOEXEC;
@@ -301,7 +305,7 @@ fn all_files(folder: &Path) -> impl Iterator<Item = (PathBuf, Stat)> + use<> {
     .flatten()
 }
 
-fn sorted_children(directory: &Path) -> Vec<PathBuf> {
+pub(super) fn sorted_children(directory: &Path) -> Vec<PathBuf> {
     let mut children =
         Vec::from_iter(fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path()));
     children.sort();

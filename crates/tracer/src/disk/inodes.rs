@@ -70,6 +70,8 @@ pub(crate) struct Inode {
     pub created: i128,
     /// It has no name, so the kernel may give its real number to another file.
     pub is_unlinked: bool,
+    /// A program has created it, or assize has put it into a node's folder.
+    pub is_made_by_run: bool,
     /// Set if it belongs to a container.
     pub owner: Option<FileOwner>,
 }
@@ -85,8 +87,14 @@ impl Inode {
             changed: time,
             created: time,
             is_unlinked: false,
+            is_made_by_run: false,
             owner: None,
         }
+    }
+
+    /// One whose number depends only on `key`.
+    pub fn pinned(key: u64, time: i128) -> Inode {
+        Inode::new(InodeNumber(FIRST_PINNED_NUMBER + key % FIRST_PINNED_NUMBER), time)
     }
 
     pub fn is_virtual(&self) -> bool {
@@ -187,8 +195,11 @@ impl Storage {
 
     /// See [`World::pin_host_file`](crate::World::pin_host_file).
     pub fn pin_host_file(&mut self, stat: &Stat, key: u64, time: i128) {
-        let number = InodeNumber(FIRST_PINNED_NUMBER + key % FIRST_PINNED_NUMBER);
-        self.inodes.entry(file_id(stat)).or_insert(Inode::new(number, time));
+        // A listing of its folder may have given it a record with its real number and time.
+        let is_replaceable = |inode: &Inode| !inode.is_virtual() && inode.modified == real_modification_time(stat);
+        if self.inodes.get(&file_id(stat)).is_none_or(is_replaceable) {
+            self.inodes.insert(file_id(stat), Inode::pinned(key, time));
+        }
     }
 
     fn next_inode(&mut self, caller: Caller) -> Inode {
@@ -202,7 +213,13 @@ impl Storage {
 
     /// Records a file that the caller has just created.
     pub(super) fn create_inode(&mut self, caller: Caller, stat: &Stat, location: Location) {
-        let inode = Inode { location, is_unlinked: stat.st_nlink == 0, owner: caller.owner, ..self.next_inode(caller) };
+        let inode = Inode {
+            location,
+            is_unlinked: stat.st_nlink == 0,
+            is_made_by_run: true,
+            owner: caller.owner,
+            ..self.next_inode(caller)
+        };
         self.forget_alias(file_id(stat));
         self.inodes.insert(file_id(stat), inode);
     }

@@ -6,6 +6,7 @@
 //! - [`node_disk`]: one node's disk, with that model, its faults and its timing.
 //! - [`inodes`], [`scan`]: inode numbers and file times that are the same in every run.
 //! - [`initial_files`]: the files of images, which cost nothing until they are used.
+//! - [`private_copies`]: the files of the overlays that stand in for the user's folders.
 //! - [`owners`]: the owners of files in containers.
 //! - [`aio`]: the contexts of native asynchronous I/O.
 //!
@@ -24,6 +25,7 @@ mod names;
 mod node_disk;
 mod open_file;
 mod owners;
+mod private_copies;
 mod scan;
 mod syncs;
 
@@ -38,9 +40,11 @@ use rustix::fs::{FsWord, Stat};
 use self::aio::{AioCompletion, AioContextId, AioContexts};
 pub use self::damage::DamageScope;
 use self::initial_files::InitialFiles;
+pub(crate) use self::inodes::real_modification_time;
 use self::inodes::{Inode, Location};
 use self::model::cache::{PendingSync, WRITE_BACK_INTERVAL_NS};
 use self::node_disk::NodeDisk;
+use self::private_copies::PrivateFiles;
 use crate::data::{FileOwner, Options, name};
 use crate::ids::{NodeIndex, PerNode, Pid};
 use crate::inspect::Unmodelled;
@@ -56,6 +60,7 @@ pub(crate) struct Storage {
     inodes_numbered: u64,
     disks: PerNode<NodeDisk>,
     initial: BTreeMap<NodeIndex, InitialFiles>,
+    private: PrivateFiles,
     client_node: NodeIndex,
     /// The living processes of the clients' node that have written to a disk, with that disk's node.
     client_writers: BTreeSet<(NodeIndex, Pid)>,
@@ -69,6 +74,8 @@ pub(crate) struct Storage {
     started: i64,
     /// Our ids outside the user namespace.
     real_owner: FileOwner,
+    /// Whether root runs assize, and nodes outside containers have the rights of another user.
+    is_separate_from_root: bool,
     terminal_owners: BTreeMap<FileId, FileOwner>,
     /// The files that bypass the disks.
     exempt_files: BTreeSet<FileId>,
@@ -120,6 +127,7 @@ impl Storage {
             inodes_numbered: 0,
             disks: PerNode::from_fn(options.nodes + 1, disk),
             initial: BTreeMap::new(),
+            private: PrivateFiles::default(),
             client_node: NodeIndex(options.nodes),
             client_writers: BTreeSet::new(),
             power_cuts: options.power_cuts,
@@ -128,6 +136,7 @@ impl Storage {
             file_system: rustix::fs::statfs(&nodes)?.f_type,
             started: started.tv_sec * SECOND + started.tv_nsec,
             real_owner,
+            is_separate_from_root: false,
             terminal_owners: BTreeMap::new(),
             exempt_files: BTreeSet::new(),
             damages: BTreeMap::new(),
@@ -189,6 +198,10 @@ impl Storage {
     pub fn forget_process(&mut self, process: Pid) {
         self.aio.forget_process(process);
         self.client_writers.retain(|(_, writer)| *writer != process);
+    }
+
+    pub fn is_client_node(&self, node: NodeIndex) -> bool {
+        node == self.client_node
     }
 
     pub fn has_client_writers(&self, node: NodeIndex) -> bool {

@@ -84,9 +84,26 @@ impl Storage {
         {
             return *owner;
         }
+        if self.is_separate_from_root {
+            return if self.is_made_by_run(stat) { [USER; 2] } else { ROOT };
+        }
         let is_ours = stat.st_uid == USER && (libc::major(stat.st_dev) != 0 || self.is_on_device(stat));
         let outside = if is_ours { self.real_owner } else { ROOT };
         self.known_inode(stat).and_then(|inode| inode.owner).unwrap_or(outside)
+    }
+
+    /// Whether the run has created a file. Outside containers the tracer does not see who binds a socket.
+    pub(super) fn is_made_by_run(&mut self, stat: &Stat) -> bool {
+        let is_new_socket = file_type(stat).is_socket() && real_modification_time(stat) >= self.started.into();
+        is_new_socket || self.known_inode(stat).is_some_and(|inode| inode.is_made_by_run)
+    }
+
+    /// If we really are root, the files that the run has created belong to [`USER`] from now on, and all others
+    /// to root. Returns whether we are.
+    pub fn separate_from_root(&mut self) -> bool {
+        let [user, _] = self.real_owner;
+        self.is_separate_from_root = user == 0;
+        self.is_separate_from_root
     }
 
     /// Changes the user and the group of a file. Each may be [`UNCHANGED`].

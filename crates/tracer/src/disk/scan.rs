@@ -39,7 +39,7 @@ impl Storage {
     /// See [`World::adopt_change`](crate::World::adopt_change).
     pub fn adopt_change(&mut self, path: &Path, clock: &Clock) -> io::Result<()> {
         let Some(node) = self.disks.nodes().find(|node| path.starts_with(self.disks[*node].folder())) else {
-            return Ok(());
+            return self.prepare_own_write(path);
         };
         if self.initial.contains_key(&node) {
             self.touch_initial(node, path)?;

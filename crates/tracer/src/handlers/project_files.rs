@@ -12,6 +12,7 @@ use base::Fingerprint;
 use rustix::io::Errno;
 
 use crate::arch::nr;
+use crate::data::PrivateCopy;
 use crate::disk::Storage;
 use crate::kernel::{CWD, ThreadPath};
 use crate::project::FIXED_PATH;
@@ -49,6 +50,8 @@ enum FolderKind {
 
 pub(crate) struct ProjectFiles {
     root: PathBuf,
+    /// Where the tracer finds the files that nodes see: in a private copy, or else in the root.
+    root_of_nodes: PathBuf,
     /// Since the epoch.
     modified: Duration,
     /// By their paths below the root.
@@ -58,7 +61,19 @@ pub(crate) struct ProjectFiles {
 impl ProjectFiles {
     pub fn new(root: &Path, modified: SystemTime) -> ProjectFiles {
         let modified = modified.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        ProjectFiles { root: root.into(), modified, folders: BTreeMap::new() }
+        ProjectFiles { root: root.into(), root_of_nodes: root.into(), modified, folders: BTreeMap::new() }
+    }
+
+    pub fn use_copy(&mut self, copy: &PrivateCopy) {
+        if let Ok(below) = self.root.strip_prefix(&copy.original) {
+            self.root_of_nodes = copy.path.join(below);
+        }
+    }
+
+    /// The time that programs see for the file at this real path, if it is pinned.
+    pub fn pinned_time(&mut self, real: &Path) -> Option<i128> {
+        let file = real.strip_prefix(&self.root).ok()?;
+        self.is_pinned(file).then(|| self.modified.as_nanos().cast_signed())
     }
 
     /// Pins the file that a call looks up, or fails the call if that is a compiled module.
@@ -69,10 +84,13 @@ impl ProjectFiles {
         if extension == "pyc" && folder.ends_with(PYTHON_CACHE) && self.kind(folder) != FolderKind::Installed {
             return Err(Errno::NOENT);
         }
-        if PINNED_EXTENSIONS.iter().any(|pinned| extension == *pinned)
-            && self.kind(folder) == FolderKind::Plain
-            && let Ok(stat) = rustix::fs::stat(self.root.join(file))
-        {
+        if !self.is_pinned(file) {
+            return Ok(());
+        }
+        // Test commands see the user's own files.
+        let of_tests = storage.is_client_node(call.node).then_some(&self.root);
+        let roots = of_tests.into_iter().chain([&self.root_of_nodes]);
+        for stat in roots.filter_map(|root| rustix::fs::stat(root.join(file)).ok()) {
             let key = Fingerprint::of(&file.to_string_lossy());
             storage.pin_host_file(&stat, key, self.modified.as_nanos().cast_signed());
         }
@@ -87,12 +105,17 @@ impl ProjectFiles {
         (self.kind(folder) != FolderKind::Installed).then_some(PYTHON_CACHE)
     }
 
+    fn is_pinned(&mut self, file: &Path) -> bool {
+        let (Some(folder), Some(extension)) = (file.parent(), file.extension()) else { return false };
+        PINNED_EXTENSIONS.iter().any(|pinned| extension == *pinned) && self.kind(folder) == FolderKind::Plain
+    }
+
     fn kind(&mut self, folder: &Path) -> FolderKind {
         if let Some(kind) = self.folders.get(folder) {
             return *kind;
         }
         let inherited = folder.parent().map_or(FolderKind::Plain, |parent| self.kind(parent));
-        let entries = self.root.join(folder).read_dir().into_iter().flatten().flatten();
+        let entries = self.root_of_nodes.join(folder).read_dir().into_iter().flatten().flatten();
         let kind = entries.map(|entry| kind_marked_by(&entry.file_name().to_string_lossy())).fold(inherited, Ord::max);
         self.folders.insert(folder.into(), kind);
         kind

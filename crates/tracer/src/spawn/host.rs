@@ -109,15 +109,29 @@ pub(crate) fn write_hosts(run_folder: &Path, nodes: usize, ip: impl Fn(usize) ->
 /// The name of a second `passwd`.
 pub(super) const USERS_WITH_CALLERS_HOME: &str = "passwd-of-tests";
 
+/// The name of the nodes' `passwd`, if their user has another name.
+pub(super) const USERS_OF_NODES: &str = "passwd-of-nodes";
+/// It is mounted on the folders that programs must not see.
+pub(super) const EMPTY_FOLDER: &str = "empty";
+
 /// Writes the files that describe users and hosts to the programs. `caller` is our real user.
 pub(crate) fn describe_machine(run_folder: &Path, nodes: usize, caller: u32) -> io::Result<()> {
     let folder = about(run_folder);
-    std::fs::create_dir_all(&folder)?;
+    std::fs::create_dir_all(folder.join(EMPTY_FOLDER))?;
     write_hosts(run_folder, nodes, |node| Some(*address(node, 0).ip()))?;
-    let users = |home: &str| format!("root:x:0:0:root:/root:/bin/sh\nassize:x:{USER}:{USER}:assize:{home}:/bin/sh\n");
+    let users = |home: &str| passwd("assize", home);
     std::fs::write(folder.join("passwd"), users("/tmp"))?;
     std::fs::write(folder.join(USERS_WITH_CALLERS_HOME), users(home_of(caller).as_deref().unwrap_or("/tmp")))?;
     std::fs::write(folder.join("group"), format!("root:x:0:\nassize:x:{USER}:\n"))
+}
+
+/// Writes [`USERS_OF_NODES`].
+pub(crate) fn describe_user_of_nodes(run_folder: &Path, name: &str) -> io::Result<()> {
+    std::fs::write(about(run_folder).join(USERS_OF_NODES), passwd(name, "/tmp"))
+}
+
+fn passwd(name: &str, home: &str) -> String {
+    format!("root:x:0:0:root:/root:/bin/sh\n{name}:x:{USER}:{USER}:{name}:{home}:/bin/sh\n")
 }
 
 /// For a user from a directory service, `HOME` stands in for the entry that the file lacks.

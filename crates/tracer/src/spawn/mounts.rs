@@ -9,8 +9,8 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::host::about;
-use crate::data::{HOME, Program};
+use super::host::{EMPTY_FOLDER, about};
+use crate::data::{HOME, PrivateCopy, Program, ProjectView};
 use crate::project::{FIXED_PATH, ProjectPath};
 
 /// Programs see this folder empty, because the limits and the usage in it are those of assize.
@@ -70,8 +70,7 @@ pub(crate) fn mounts(
     }
     mounts.extend(["hosts", "passwd", "group"].map(|name| Mount::Bind(about.join(name), Path::new("/etc").join(name))));
     if Path::new(CONTROL_GROUPS).is_dir() {
-        std::fs::create_dir_all(about.join("empty"))?;
-        mounts.push(Mount::Bind(about.join("empty"), CONTROL_GROUPS.into()));
+        mounts.push(Mount::Bind(about.join(EMPTY_FOLDER), CONTROL_GROUPS.into()));
     }
     mounts.extend(home_mounts(folder)?);
     let words = words(program, inherited);
@@ -100,6 +99,24 @@ pub(super) fn add_project(mounts: &mut Vec<Mount>, project: &ProjectPath) {
     let is_home = |mount: &Mount| matches!(mount, Mount::Bind(_, target) if target == Path::new(HOME));
     let after_home = mounts.iter().position(is_home).map_or(0, |index| index + 1);
     mounts.splice(after_home..after_home, added);
+}
+
+/// The steps that come before all others, so that every path to a user's folder leads to the same files.
+pub(super) fn private_copy_mounts(run_folder: &Path, copies: &[PrivateCopy], view: ProjectView) -> Vec<Mount> {
+    // A program that goes through the project's files would find all of them again in the run folder.
+    let covers = copies.iter().map(|copy| Mount::Bind(about(run_folder).join(EMPTY_FOLDER), copy.path.clone()));
+    if view == ProjectView::Original {
+        return covers.collect();
+    }
+    let mut opened = Vec::from_iter(copies.iter().enumerate().map(|(slot, copy)| Mount::Open(copy.path.clone(), slot)));
+    opened.extend(covers);
+    let mut attached =
+        Vec::from_iter(copies.iter().enumerate().map(|(slot, copy)| Mount::Attach(slot, copy.original.clone())));
+    if copies.iter().any(|copy| run_folder.starts_with(&copy.original)) {
+        opened.push(Mount::Open(run_folder.into(), copies.len()));
+        attached.push(Mount::Attach(copies.len(), run_folder.into()));
+    }
+    opened.into_iter().chain(attached).collect()
 }
 
 /// A `/dev/ptmx` that is a mount, as under LXC, would go on making terminals in the old `/dev/pts`.

@@ -6,9 +6,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::container::{self, PID_BELOW_INIT};
-use super::host::USERS_WITH_CALLERS_HOME;
-use super::mounts::{Mount, add_project, mounts};
-use crate::data::{BYTECODE_FOLDER, Container, HOME, Program, ProgramId};
+use super::host::{USERS_OF_NODES, USERS_WITH_CALLERS_HOME};
+use super::mounts::{Mount, add_project, mounts, private_copy_mounts};
+use crate::data::{BYTECODE_FOLDER, Container, HOME, PrivateCopy, Program, ProgramId, ProjectView};
 use crate::kernel::PidFd;
 use crate::process::ResourceLimits;
 use crate::project::ProjectPath;
@@ -59,11 +59,21 @@ impl Sandbox {
 
     /// Gives the program's user our home folder in `/etc/passwd`. Java looks there and not at `HOME`.
     pub fn show_callers_home(&mut self) {
+        self.choose_passwd(USERS_WITH_CALLERS_HOME);
+    }
+
+    /// Gives the program's user the name that the nodes' `passwd` has.
+    pub fn show_user_of_nodes(&mut self, name: &str) {
+        self.choose_passwd(USERS_OF_NODES);
+        self.environment.insert("USER".into(), name.into());
+    }
+
+    fn choose_passwd(&mut self, file_name: &str) {
         for mount in &mut self.mounts {
             if let Mount::Bind(source, target) = mount
                 && target == Path::new("/etc/passwd")
             {
-                source.set_file_name(USERS_WITH_CALLERS_HOME);
+                source.set_file_name(file_name);
             }
         }
     }
@@ -73,6 +83,11 @@ impl Sandbox {
         let folder = PathBuf::from_iter([HOME, "nodes", &self.host, BYTECODE_FOLDER]);
         self.environment.remove(&OsString::from("PYTHONDONTWRITEBYTECODE"));
         self.environment.insert("PYTHONPYCACHEPREFIX".into(), folder.into());
+    }
+
+    /// Shows either the user's folders or their copies, at the paths of the former.
+    pub fn choose_view(&mut self, run_folder: &Path, copies: &[PrivateCopy], view: ProjectView) {
+        self.mounts.splice(..0, private_copy_mounts(run_folder, copies, view));
     }
 
     /// Mounts the project at its fixed path, and writes that into the variables.

@@ -3,10 +3,11 @@
 //! - [`run`]: the loop that runs threads and advances time.
 //! - [`syscalls`]: the table of intercepted calls, and their dispatch.
 //! - [`switch_points`]: where threads wait for their turn in a drawn order.
-//! - [`programs`], [`io`], [`inspection`]: the other public methods.
+//! - [`programs`], [`private_copies`], [`io`], [`inspection`]: the other public methods.
 
 mod inspection;
 mod io;
+mod private_copies;
 mod programs;
 mod run;
 mod switch_points;
@@ -22,11 +23,11 @@ use fault::MachineRule;
 
 use crate::arch::Processor;
 use crate::control::lifecycle;
-use crate::data::{Event, MachineFaultStats, Options, ProgramId};
+use crate::data::{Event, MachineFaultStats, Options, PrivateCopy, ProgramId};
 use crate::disk::Storage;
 use crate::handlers::project_files::ProjectFiles;
 use crate::handlers::python_hook::PythonHook;
-use crate::identity::Identities;
+use crate::identity::{Credentials, Identities};
 use crate::ids::NodeIndex;
 use crate::inspect::Inspection;
 use crate::kernel::terminals::TerminalBarrier;
@@ -57,6 +58,10 @@ pub struct World {
     /// See [`World::isolate_from_checkout`].
     project_path: Option<ProjectPath>,
     project_files: Option<ProjectFiles>,
+    private_copies: Vec<PrivateCopy>,
+    /// See [`World::run_nodes_as`].
+    user_of_nodes: Option<String>,
+    rights_of_nodes: Option<Credentials>,
     caches_bytecode: bool,
     python_hook: PythonHook,
 
@@ -106,6 +111,9 @@ impl World {
             starts_tests_as_children: false,
             project_path: None,
             project_files: None,
+            private_copies: Vec::new(),
+            user_of_nodes: None,
+            rights_of_nodes: None,
             caches_bytecode: false,
             python_hook: PythonHook::default(),
             clock: Clock::new(with_clients)?,

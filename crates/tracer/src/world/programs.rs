@@ -13,13 +13,15 @@ use super::World;
 use super::syscalls::seccomp_filter;
 use crate::control::lifecycle;
 use crate::control::signals::signal_process;
-use crate::data::{ConnectionId, Container, Event, Exit, Program, ProgramId, name};
+use crate::data::{ConnectionId, Container, ContainerUser, Event, Exit, Program, ProgramId, ProjectView, name};
 use crate::handlers::project_files::ProjectFiles;
+use crate::identity::{Credentials, USER};
 use crate::ids::NodeIndex;
 use crate::kernel::procfs::thread_name;
 use crate::kernel::{PidFd, ThreadPath, file_id, signals};
 use crate::project::ProjectPath;
 use crate::spawn::container::tmpfs_mounts;
+use crate::spawn::host::describe_user_of_nodes;
 use crate::spawn::{Environment, Sandbox, SpawnPlan, Streams, inherited_environment};
 
 impl World {
@@ -52,6 +54,20 @@ impl World {
         self.project_path = ProjectPath::new(project, spellings, &self.options.folder)?;
         self.project_files = Some(ProjectFiles::new(project, modified));
         Ok(())
+    }
+
+    /// For a world without containers. From now on, the nodes' user has this name. If root has made the world,
+    /// they also own only the files that the run has created, and may do with the rest what every user may.
+    /// Returns whether that is so.
+    ///
+    /// # Errors
+    /// If the run folder cannot be written.
+    pub fn run_nodes_as(&mut self, name: &str) -> io::Result<bool> {
+        describe_user_of_nodes(&self.options.folder, name)?;
+        self.user_of_nodes = Some(name.into());
+        let user = ContainerUser { ids: [USER; 2], ..ContainerUser::default() };
+        self.rights_of_nodes = self.storage.separate_from_root().then(|| Credentials::new(&user));
+        Ok(self.rights_of_nodes.is_some())
     }
 
     /// From now on, Python outside containers keeps what it compiles in its node's
@@ -238,7 +254,13 @@ impl World {
     }
 
     fn start_on_host(&mut self, node: NodeIndex, program: &Program, streams: &Streams) -> io::Result<ProgramId> {
-        let sandbox = self.host_sandbox(node, program)?;
+        let mut sandbox = self.host_sandbox(node, program)?;
+        sandbox.choose_view(&self.options.folder, &self.private_copies, ProjectView::Private);
+        if let Some(name) = &self.user_of_nodes
+            && !self.storage.is_client_node(node)
+        {
+            sandbox.show_user_of_nodes(name);
+        }
         self.start_in_sandbox(node, program, sandbox, streams)
     }
 

@@ -258,6 +258,11 @@ impl World {
             files.before_call(call, &mut self.storage)?;
         }
         disk::check_permissions(call, &mut self.storage)?;
+        if let Some(rights) = &self.rights_of_nodes
+            && self.processes.is_under_test(&self.processes[call.thread])
+        {
+            disk::check_permissions_on_host(call, &mut self.storage, rights, &self.options.folder)?;
+        }
         if let Some(mut files) = disk::ContainerFiles::from_call(call, &mut self.storage, &self.processes) {
             files.before_call(call)?;
         }

@@ -7,7 +7,7 @@ use fault::Hold;
 
 use super::World;
 use crate::control::signals::signal_process;
-use crate::data::{HoldStats, Program, ProgramId};
+use crate::data::{HoldStats, Program, ProgramId, ProjectView};
 use crate::ids::{NodeIndex, Pid, ThreadId};
 use crate::inspect::{HoldDraws, stacks};
 use crate::kernel::signals;
@@ -31,14 +31,16 @@ impl World {
     ///
     /// # Errors
     /// As [`start`](World::start).
-    pub fn start_test(&mut self, program: &Program) -> io::Result<ProgramId> {
+    pub fn start_test(&mut self, program: &Program, view: ProjectView) -> io::Result<ProgramId> {
         let node = NodeIndex(self.client_node());
         let streams = Streams::logged(&program.log)?;
         let id = if self.starts_tests_as_children {
-            let sandbox = self.child_sandbox(node, program, &inherited_environment())?.isolated();
+            let mut sandbox = self.child_sandbox(node, program, &inherited_environment())?.isolated();
+            sandbox.choose_view(&self.options.folder, &self.private_copies, view);
             self.spawn(node, program, &sandbox, &streams)?
         } else {
             let mut sandbox = self.host_sandbox(node, program)?;
+            sandbox.choose_view(&self.options.folder, &self.private_copies, view);
             sandbox.show_callers_home();
             self.start_in_sandbox(node, program, sandbox, &streams)?
         };

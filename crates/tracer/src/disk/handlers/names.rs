@@ -43,17 +43,41 @@ fn creates_device(call: &Syscall) -> bool {
 /// `unlink`, `unlinkat` and `rmdir`.
 pub(crate) fn remove_name(call: &mut Syscall, storage: &mut Storage, env: &mut DiskEnv) -> CallResult {
     let Some(target) = target(call, storage, env, PathArgument::old_name(call)) else { return Ok(Outcome::Run) };
+    if removes_folder(call)
+        && let Some(removed) = target.before.and_then(|folder| storage.remove_overlay(&folder, &target.directory))
+    {
+        return removed.map(|()| Outcome::Return(0));
+    }
     let Some(planned) = storage.plan_removal(env.caller, target) else { return Ok(Outcome::Run) };
     execute_change(call, storage, env.caller, planned)
+}
+
+fn removes_folder(call: &Syscall) -> bool {
+    let [_, _, flags, ..] = call.args;
+    call.number == nr::SYS_rmdir || (call.number == nr::SYS_unlinkat && flags as i32 & libc::AT_REMOVEDIR != 0)
 }
 
 /// `rename` and its variants.
 pub(crate) fn rename(call: &mut Syscall, storage: &mut Storage, env: &mut DiskEnv) -> CallResult {
     let from = target(call, storage, env, PathArgument::old_name(call));
     let to = target(call, storage, env, PathArgument::new_name(call));
-    let (Some(from), Some(to)) = (from, to) else { return Ok(Outcome::Run) };
+    let (Some(mut from), Some(mut to)) = (from, to) else { return Ok(Outcome::Run) };
+    // Between two file systems a rename fails anyway.
+    if from.directory.st_dev == to.directory.st_dev {
+        prepare_move(storage, &mut from);
+        if rename_mode(call) == RenameMode::Exchange {
+            prepare_move(storage, &mut to);
+        }
+    }
     let Some(planned) = storage.plan_rename(env.caller, from, to, rename_mode(call)) else { return Ok(Outcome::Run) };
     execute_change(call, storage, env.caller, planned)
+}
+
+fn prepare_move(storage: &mut Storage, moved: &mut NameTarget) {
+    if moved.before.is_some_and(|stat| storage.may_be_original(&stat)) {
+        storage.prepare_rename(&moved.name);
+        moved.before = moved.name.stat();
+    }
 }
 
 pub(super) fn rename_mode(call: &Syscall) -> RenameMode {

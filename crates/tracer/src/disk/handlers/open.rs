@@ -1,5 +1,6 @@
 //! Handles the opens that create or truncate a file, or make its writes synchronous.
 
+use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 
 use fault::EventKind;
@@ -71,11 +72,11 @@ fn open(
     if let Some(mut files) = ContainerFiles::from_call(call, storage, env.processes) {
         files.before_open(path, arguments.flags)?;
     }
-    if !arguments.may_change() && HOST_FOLDERS.iter().any(|folder| path.path.starts_with(folder)) {
+    if !arguments.may_change() && !arguments.writes() && HOST_FOLDERS.iter().any(|folder| path.path.starts_with(folder))
+    {
         return Ok(Outcome::Run);
     }
-    let existing = path.open(OFlags::empty());
-    let before = existing.as_ref().and_then(|file| rustix::fs::fstat(file).ok());
+    let (existing, before) = find_existing(storage, arguments).unzip();
     if let Some(stat) = &before {
         // This reports a file of another node.
         storage.locate(env, stat);
@@ -114,6 +115,21 @@ fn open(
     Ok(result.into())
 }
 
+/// The file that is at the path already. That of a private copy is made ready for a write.
+fn find_existing(storage: &mut Storage, arguments: &OpenArguments) -> Option<(OwnedFd, Stat)> {
+    let find = || {
+        let file = arguments.path.open(OFlags::empty())?;
+        let stat = rustix::fs::fstat(&file).ok()?;
+        Some((file, stat))
+    };
+    let (file, stat) = find()?;
+    if arguments.writes() && storage.may_be_original(&stat) {
+        storage.prepare_write(arguments.path.tid, &file);
+        return find();
+    }
+    Some((file, stat))
+}
+
 /// The name comes from the descriptor, because the path may have ended in a symbolic link.
 fn record_new_file(call: &Syscall, storage: &mut Storage, env: &mut DiskEnv, file: &OpenFile) -> Result<(), Errno> {
     let path = ThreadPath::of_descriptor(call.tid, file.fd.into());
@@ -141,6 +157,10 @@ impl OpenArguments {
     /// Whether it has any of these flags.
     fn has(&self, flags: i32) -> bool {
         self.flags & flags != 0
+    }
+
+    fn writes(&self) -> bool {
+        self.has(libc::O_ACCMODE | O_TRUNC) && !self.has(O_PATH)
     }
 
     fn may_change(&self) -> bool {

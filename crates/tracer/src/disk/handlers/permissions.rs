@@ -1,7 +1,10 @@
-//! Refuses the calls that the owners and modes of files forbid in a container.
+//! Refuses the calls that the owners and modes of files forbid in a container, or on a node that root runs
+//! as another user.
 //!
 //! The kernel would allow them, because programs may really override all modes. The tracer checks a
 //! file and its folder, but not the folders above, nor reads of installed programs and libraries.
+
+use std::path::{Component, Path};
 
 use libc::{F_OK, R_OK, W_OK, X_OK};
 use rustix::fs::OFlags;
@@ -9,14 +12,19 @@ use rustix::io::Errno;
 
 use super::arguments::PathArgument;
 use crate::arch::nr;
+use crate::data::HOME;
 use crate::disk::Storage;
 use crate::identity::{CAP_DAC_OVERRIDE, Credentials};
 use crate::kernel::ThreadPath;
+use crate::project::{PRIVATE_FOLDERS, ProjectPath};
 use crate::syscall::Syscall;
 
 const UNCHECKED: [&str; 3] = ["/proc", "/sys", "/dev"];
 /// POSIX shared memory and named semaphores are checked like other files.
 const SHARED_MEMORY: &str = "/dev/shm";
+/// Outside containers, the other devices and the kernel's settings are those of the machine.
+const UNCHECKED_ON_HOST: [&str; 6] = ["/proc", "/dev/fd", "/dev/pts", "/dev/stderr", "/dev/stdin", "/dev/stdout"];
+const KERNEL_SETTINGS: &str = "/proc/sys";
 const READABLE: [&str; 2] = ["/usr", "/lib"];
 
 /// What a call does with a path.
@@ -39,9 +47,59 @@ pub(crate) fn check_permissions(call: &Syscall, storage: &mut Storage) -> Result
     if credentials.has(CAP_DAC_OVERRIDE) {
         return Ok(());
     }
+    let is_checked = |path: &Path| !is_below(path, &UNCHECKED) || path.starts_with(SHARED_MEMORY);
+    check_paths(call, storage, credentials, &is_checked)
+}
+
+/// Fails if a thread outside containers, which really is root, could not make its call as this user.
+pub(crate) fn check_permissions_on_host(
+    call: &Syscall,
+    storage: &mut Storage,
+    credentials: &Credentials,
+    run_folder: &Path,
+) -> Result<(), Errno> {
+    let is_checked = |path: &Path| {
+        let may_lead_elsewhere = path.components().any(|part| part == Component::ParentDir);
+        let is_own = is_below(path, &UNCHECKED_ON_HOST) || path.starts_with(run_folder) || is_private(path);
+        may_lead_elsewhere || path.starts_with(KERNEL_SETTINGS) || !is_own
+    };
+    check_paths(call, storage, credentials, &is_checked)?;
+    let Some((argument, flags)) = PathArgument::changed_file(call) else { return Ok(()) };
+    let file = checked_path(call, argument, &is_checked).and_then(|_| argument.open(call, flags));
+    let Some(stat) = file.and_then(|file| rustix::fs::fstat(file).ok()) else { return Ok(()) };
+    let changes_mode = matches!(call.number, nr::SYS_chmod | nr::SYS_fchmod | nr::SYS_fchmodat | nr::SYS_fchmodat2);
+    let is_allowed =
+        storage.acts_as_owner(credentials, &stat) || (!changes_mode && storage.may_write(credentials, &stat));
+    if is_allowed { Ok(()) } else { Err(Errno::PERM) }
+}
+
+/// Whether a path is in a program's own `/tmp`, `/dev/shm` or run folder, and not in a folder of the machine there.
+fn is_private(path: &Path) -> bool {
+    PRIVATE_FOLDERS.iter().any(|folder| {
+        let Some(name) = path.strip_prefix(folder).ok().and_then(|below| below.iter().next()) else { return false };
+        let top = Path::new(folder).join(name);
+        let is_project = ProjectPath::fixed_folders().any(|fixed| fixed == top);
+        (*folder == HOME && name == "nodes") || (!is_project && top.symlink_metadata().is_err())
+    })
+}
+
+fn is_below(path: &Path, folders: &[&str]) -> bool {
+    folders.iter().any(|folder| path.starts_with(folder))
+}
+
+fn checked_path(call: &Syscall, argument: PathArgument, is_checked: &dyn Fn(&Path) -> bool) -> Option<ThreadPath> {
+    let path = argument.read(call)?.without_descriptor()?;
+    is_checked(&path).then_some(ThreadPath { tid: call.tid, path })
+}
+
+fn check_paths(
+    call: &Syscall,
+    storage: &mut Storage,
+    credentials: &Credentials,
+    is_checked: &dyn Fn(&Path) -> bool,
+) -> Result<(), Errno> {
     for (argument, path_use) in used_paths(call) {
-        let Some(path) = argument.read(call).and_then(ThreadPath::without_descriptor) else { continue };
-        let path = ThreadPath { tid: call.tid, path };
+        let Some(path) = checked_path(call, argument, is_checked) else { continue };
         if allows(storage, credentials, &path, path_use) == Some(false) {
             log::debug!("{} is denied access to `{}`", call.node, path.path.display());
             return Err(Errno::ACCESS);
@@ -91,10 +149,8 @@ fn socket_path(call: &Syscall) -> Option<PathArgument> {
 
 /// `None` if the kernel decides.
 fn allows(storage: &mut Storage, credentials: &Credentials, path: &ThreadPath, path_use: PathUse) -> Option<bool> {
-    let is_below = |folders: &[&str]| folders.iter().any(|folder| path.path.starts_with(folder));
     let only_reads = matches!(path_use, PathUse::Access(bits) if bits & W_OK == 0);
-    let is_unchecked = is_below(&UNCHECKED) && !is_below(&[SHARED_MEMORY]);
-    if is_unchecked || (only_reads && is_below(&READABLE)) {
+    if only_reads && is_below(&path.path, &READABLE) {
         return None;
     }
     let name = path.name()?;

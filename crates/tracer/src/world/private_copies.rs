@@ -1,0 +1,42 @@
+//! Gives programs outside containers copies in place of the user's folders.
+
+use std::path::Path;
+
+use base::Fingerprint;
+
+use super::World;
+use crate::data::PrivateCopy;
+use crate::disk::real_modification_time;
+use crate::ids::NodeIndex;
+
+impl World {
+    /// Programs that start from now on see these copies, unless they are [tests](World::start_test) that ask for
+    /// the originals. Call it again after a copy was mounted anew.
+    pub fn set_private_copies(&mut self, copies: Vec<PrivateCopy>) {
+        self.storage.set_private_copies(&copies);
+        for (index, copy) in copies.iter().enumerate() {
+            if let Some(files) = &mut self.project_files {
+                files.use_copy(copy);
+            }
+            for file in &copy.added {
+                self.pin_added_file(copy, file, Fingerprint::of(&(index, file)));
+            }
+        }
+        self.private_copies = copies;
+    }
+
+    /// Its real inode number differs in each run, and so does its time unless that is the original's.
+    fn pin_added_file(&mut self, copy: &PrivateCopy, file: &Path, key: u64) {
+        let Ok(stat) = rustix::fs::lstat(copy.path.join(file)) else { return };
+        let original = copy.original.join(file);
+        let modified = real_modification_time(&stat);
+        let is_unchanged =
+            original.is_file() && rustix::fs::lstat(&original).is_ok_and(|it| real_modification_time(&it) == modified);
+        let time = if is_unchanged {
+            self.project_files.as_mut().and_then(|files| files.pinned_time(&original)).unwrap_or(modified)
+        } else {
+            self.clock.realtime(NodeIndex(self.client_node()), self.clock.now()).into()
+        };
+        self.storage.pin_copied_file(&stat, &original, key, time);
+    }
+}
