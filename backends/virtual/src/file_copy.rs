@@ -43,7 +43,7 @@ impl FileCopier {
         })
     }
 
-    /// Copies anything but a folder. Sockets and devices are left out, except an overlay's mark of a removed file.
+    /// Copies anything but a folder. Sockets and devices are left out, except whiteouts.
     pub fn copy_file(&mut self, from: &Path, to: &Path, modified: SystemTime) -> io::Result<()> {
         let source = from.symlink_metadata()?;
         let copied = match source.file_type() {
@@ -52,9 +52,7 @@ impl FileCopier {
                 rustix::fs::mkfifoat(CWD, to, Mode::RWXU)?;
                 copy_attributes(from, to)
             }
-            kind if kind.is_char_device() && source.rdev() == 0 => {
-                Ok(rustix::fs::mknodat(CWD, to, FileType::CharacterDevice, Mode::empty(), 0)?)
-            }
+            _ if is_whiteout(&source) => create_whiteout(to),
             kind if kind.is_file() => match self.earlier_copy(&source, to) {
                 Some(earlier) => fs::hard_link(earlier, to),
                 None => copy_content(from, to, modified).and_then(|()| copy_attributes(from, to)),
@@ -104,6 +102,15 @@ pub(crate) fn copy_attributes(from: &Path, to: &Path) -> io::Result<()> {
         let _ = rustix::fs::setxattr(to, name, &value[..length], XattrFlags::empty());
     }
     fs::set_permissions(to, from.metadata()?.permissions())
+}
+
+/// Whether it is an overlay's mark of a removed file.
+pub(crate) fn is_whiteout(file: &Metadata) -> bool {
+    file.file_type().is_char_device() && file.rdev() == 0
+}
+
+pub(crate) fn create_whiteout(path: &Path) -> io::Result<()> {
+    Ok(rustix::fs::mknodat(CWD, path, FileType::CharacterDevice, Mode::empty(), 0)?)
 }
 
 /// The names in a folder, in order; none if it is no folder.

@@ -432,7 +432,7 @@ fn run(
         install_disks(settings, plan, project.as_deref(), world, journal, &mut stopwatch.cost)?;
         if project.is_none() && !settings.tests.are_alone {
             set_user(plan, world, journal)?;
-            let saved = plan.system.fixture.restore.as_deref().filter(|_| plan.system.fixture.is_saved_start);
+            let saved = plan.system.fixture.restore.as_deref();
             private_copies = Some(PrivateCopies::install(&checkout::private_folders(plan)?, &folder, saved, world)?);
         }
     }
@@ -572,7 +572,13 @@ fn leave_nodes(
         project.tidy();
     }
     shared.reset_data = None;
-    shared.private_copies = None;
+    let makes_snapshot = plan.settings.has("fixture.snapshots") && plan.system.fixture.restore.is_none();
+    if let Some(copies) = shared.private_copies.take()
+        && makes_snapshot
+    {
+        // That folder becomes the snapshot.
+        copies.save(&journal.folder().file("nodes"))?;
+    }
     shared.stopwatch.charge(CostPart::Files);
     determinism::record(&shared.world, shared.world.client_node(), journal)
 }

@@ -17,12 +17,12 @@ use tracer::{PrivateCopy, World};
 
 use crate::checkout::is_generated;
 use crate::database_files;
-use crate::file_copy::{FileCopier, is_folder, sorted_names};
-use crate::overlay::{Overlay, OverlayFolders, remove_unchanged, remove_whiteouts};
+use crate::file_copy::{FileCopier, create_whiteout, is_folder, is_whiteout, sorted_names};
+use crate::overlay::{Overlay, OverlayFolders, is_unchanged, remove_unchanged, remove_whiteouts};
 
 /// In the run folder, during the run.
 const SCRATCH: &str = "nodes/.project";
-/// The name of the changes in a saved start, and in `nodes` of the run folder.
+/// The name of the first copy, as in `nodes` of the run folder.
 const NAME: &str = "project";
 /// The extended attribute of a subfolder that gets an overlay, unlike one that a node has removed and made again.
 /// Overlayfs hides the attributes with this prefix.
@@ -38,8 +38,6 @@ struct FolderCopy {
     original: PathBuf,
     /// The mount points below the original, relative to it.
     mounts: Vec<PathBuf>,
-    /// Relative to the original, if it lies in that.
-    run_folder: Option<PathBuf>,
     /// The upper layer.
     changes: PathBuf,
     /// Where the copy is mounted.
@@ -75,19 +73,17 @@ impl PrivateCopies {
         Ok(())
     }
 
-    /// Keeps the changes so far in a folder.
-    pub fn save(&self, folder: &Path) -> io::Result<()> {
-        self.copies.iter().try_for_each(|it| FileCopier::default().copy_missing(&it.changes, &folder.join(&it.name)))
-    }
-
-    /// The user's files that the changes hide, and the folders whose entries were copied.
-    pub fn hidden_originals(&self) -> Vec<PathBuf> {
-        let hidden = |copy: &FolderCopy| {
-            let hides = |path: &PathBuf| copy.has_mounts_below(path) || !is_folder(&copy.changes.join(path));
-            let changed = list(&copy.changes).into_iter().filter(hides);
-            Vec::from_iter(changed.map(|path| copy.original.join(path)))
-        };
-        self.copies.iter().flat_map(hidden).collect()
+    /// Keeps the changes so far in a folder. Returns the user's files that they hide.
+    pub fn save(&self, folder: &Path) -> io::Result<Vec<PathBuf>> {
+        let mut hidden = Vec::new();
+        for copy in &self.copies {
+            let saved = copy.saved_in(folder);
+            FileCopier::default().copy_missing(&copy.changes, &saved)?;
+            copy.reduce_around_mounts(&saved, Path::new(""))?;
+            let files = list(&saved).into_iter().filter(|path| !is_folder(&saved.join(path)));
+            hidden.extend(files.map(|path| copy.original.join(path)));
+        }
+        Ok(hidden)
     }
 
     /// The SQLite databases in the copies.
@@ -100,7 +96,7 @@ impl PrivateCopies {
         for copy in &mut self.copies {
             copy.discard()?;
             copy.remove_empty_folders();
-            copy.changes = copy.view.with_file_name(format!("changes-of-{}", copy.name));
+            copy.changes = self.scratch.join(format!("upper-of-{}", copy.name));
         }
         Ok(rustix::mount::mount("tmpfs", &self.scratch, "tmpfs", MountFlags::NOSUID | MountFlags::NODEV, None)?)
     }
@@ -127,7 +123,6 @@ impl FolderCopy {
         FolderCopy {
             original: original.into(),
             mounts: below.filter_map(|point| Some(point.strip_prefix(original).ok()?.into())).collect(),
-            run_folder: run_folder.strip_prefix(original).ok().map(PathBuf::from),
             changes: run_folder.join("nodes").join(&name).join("data"),
             view: run_folder.join(SCRATCH).join(&name),
             name,
@@ -140,8 +135,12 @@ impl FolderCopy {
         self.discard()?;
         fs::create_dir_all(&self.view)?;
         fs::create_dir_all(self.changes.parent().unwrap_or(&self.changes))?;
-        match saved {
-            Some(folder) => FileCopier::default().copy_missing(&folder.join(&self.name), &self.changes)?,
+        // A snapshot from another testbed has none.
+        match saved.map(|folder| self.saved_in(folder)).filter(|saved| is_folder(saved)) {
+            Some(saved) => {
+                FileCopier::default().copy_missing(&saved, &self.changes)?;
+                self.fill_around_mounts(Path::new(""))?;
+            }
             None => self.create_changes()?,
         }
         let added = list(&self.changes);
@@ -158,36 +157,69 @@ impl FolderCopy {
             self.overlays.push(Overlay::mount(folders, &[self.original.join(&layer)])?);
             overlays.push(self.view.join(layer));
         }
-        // The real run folder is mounted there. A saved start may be older than the folder of runs.
-        self.run_folder.iter().try_for_each(|folder| fs::create_dir_all(self.view.join(folder)))?;
         Ok(PrivateCopy { original: self.original.clone(), path: self.view.clone(), overlays, added })
     }
 
     /// Creates the upper layer, with what overlayfs cannot provide itself.
     fn create_changes(&self) -> io::Result<()> {
-        self.copy_around_mounts(Path::new(""))?;
+        self.create_folder(Path::new(""))?;
+        self.fill_around_mounts(Path::new(""))?;
         let find = || writable_folders_of_others(&self.original, Path::new(""));
         let folders = sut::memo::remember(("writable folders of others", &self.original), find);
         folders.iter().filter(|folder| is_folder(&self.original.join(folder))).try_for_each(|it| self.create_folder(it))
     }
 
-    fn copy_around_mounts(&self, folder: &Path) -> io::Result<()> {
-        self.create_folder(folder)?;
-        if self.mounts.is_empty() || !allows(&self.original.join(folder), Access::READ_OK) {
-            return Ok(());
-        }
-        if !self.has_mounts_below(folder) {
-            return Ok(rustix::fs::setxattr(self.changes.join(folder), LAYER_MARK, b"", XattrFlags::empty())?);
-        }
-        for path in sorted_names(&self.original.join(folder)).iter().map(|name| folder.join(name)) {
-            let original = self.original.join(&path);
-            if is_folder(&original) {
-                self.copy_around_mounts(&path)?;
-            } else if original.is_symlink() || allows(&original, Access::READ_OK) {
-                FileCopier::default().copy_missing(&original, &self.changes.join(path))?;
+    /// Gives the folders that have mounts below them their entries, unless the saved changes have replaced those.
+    fn fill_around_mounts(&self, folder: &Path) -> io::Result<()> {
+        for path in self.entries_around_mounts(folder) {
+            let copy = self.changes.join(&path);
+            match copy.symlink_metadata() {
+                Ok(file) if is_whiteout(&file) => fs::remove_file(&copy)?,
+                Ok(_) => {}
+                Err(_) => self.copy_entry(&path)?,
+            }
+            if is_folder(&copy) {
+                self.fill_around_mounts(&path)?;
             }
         }
         Ok(())
+    }
+
+    fn copy_entry(&self, path: &Path) -> io::Result<()> {
+        let original = self.original.join(path);
+        if !is_folder(&original) {
+            return FileCopier::default().copy_missing(&original, &self.changes.join(path));
+        }
+        self.create_folder(path)?;
+        Ok(rustix::fs::setxattr(self.changes.join(path), LAYER_MARK, b"", XattrFlags::empty())?)
+    }
+
+    /// The reverse of filling them, so that saved changes hide no later edits of the user's.
+    fn reduce_around_mounts(&self, saved: &Path, folder: &Path) -> io::Result<()> {
+        for path in self.entries_around_mounts(folder) {
+            let copy = saved.join(&path);
+            match copy.symlink_metadata() {
+                Ok(file) if file.is_dir() => self.reduce_around_mounts(saved, &path)?,
+                Ok(_) if is_unchanged(&copy, &self.original.join(&path)) => fs::remove_file(&copy)?,
+                Ok(_) => {}
+                Err(_) => create_whiteout(&copy)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// The readable entries of a folder of the original, if it has mounts below it.
+    fn entries_around_mounts(&self, folder: &Path) -> Vec<PathBuf> {
+        if !self.has_mounts_below(folder) {
+            return Vec::new();
+        }
+        let is_readable = |original: PathBuf| original.is_symlink() || allows(&original, Access::READ_OK);
+        let paths = sorted_names(&self.original.join(folder)).into_iter().map(|name| folder.join(name));
+        paths.filter(|path| is_readable(self.original.join(path))).collect()
+    }
+
+    fn saved_in(&self, folder: &Path) -> PathBuf {
+        folder.join(format!("changes-of-{}", self.name))
     }
 
     fn create_folder(&self, folder: &Path) -> io::Result<()> {
@@ -244,10 +276,10 @@ impl FolderCopy {
 }
 
 fn refusal(error: &io::Error) -> RunError {
-    crate::real_time_hint::add(RunError::Unavailable(format!(
+    RunError::Unavailable(format!(
         "the nodes would change your files, because they cannot get a private copy of {error}; \
          that needs overlayfs, so put `--runs` and the project on a local file system such as ext4 or XFS"
-    )))
+    ))
 }
 
 /// Overlayfs copies up no folder whose user or group is not ours, so nothing in it could be changed. This looks

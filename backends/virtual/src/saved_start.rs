@@ -21,7 +21,6 @@ use tracer::{BYTECODE_FOLDER, HostFileUse, World};
 
 use crate::cluster::VirtualCluster;
 use crate::file_copy::{FileCopier, is_folder, sorted_names};
-use crate::private_copies::PrivateCopies;
 use crate::replays::has_recording;
 pub use crate::replays::may_fill_redis;
 
@@ -184,12 +183,12 @@ pub(crate) fn save(nodes: &VirtualCluster<'_>, run: &Folder) -> Result<(), RunEr
             }
         }
     }
-    shared.private_copies.iter().try_for_each(|copies| copies.save(&folder))?;
+    let hidden = shared.private_copies.as_ref().map(|copies| copies.save(&folder)).transpose()?;
     let began = run.file("plan.toml").metadata()?;
     let input = |(path, used): (&PathBuf, &HostFileUse)| (path.clone(), InputFile::after_use(path, *used, &began));
     let mut used = world.host_files().clone();
     // No node has written to those, and a later change of one must not stay hidden.
-    let hidden = shared.private_copies.iter().flat_map(PrivateCopies::hidden_originals);
+    let hidden = hidden.into_iter().flatten();
     used.extend(hidden.filter(|path| path.to_str().is_some()).map(|path| (path, HostFileUse::Content)));
     let seconds = world.now().seconds().ceil() as u64;
     let description = StartDescription { seconds, inputs: used.iter().map(input).collect() };

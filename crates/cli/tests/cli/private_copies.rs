@@ -14,7 +14,7 @@ phases = { load = '1s', settle = '100ms' }
 system = { kind = 'command', nodes = 1, start = 'sh node.sh {plan_dir}', ready = 'test -e /srv/nodes/n1/.tmp/up' }
 tests.idle = { command = 'true', when = 'after' }";
 
-/// Changes the project in each way, by relative and by full paths, and prints what it then has.
+/// Changes the project in each way, by relative and by full paths, and then does what [`SHOW`] does.
 const CHANGES: &str = r#"set -e
     cd "$1"
     echo node >>appended
@@ -25,6 +25,7 @@ const CHANGES: &str = r#"set -e
     rm -r emptied
     mkdir emptied
     echo $(cat appended data/nested created moved) $(ls removed renamed emptied/* 2>/dev/null)"#;
+const SHOW: &str = "echo $(cat appended data/nested created moved) $(ls removed renamed emptied/* 2>/dev/null)";
 const CHANGED: &str = "user node user node node user\n";
 const USERS_FILES: [&str; 5] = ["appended", "data/nested", "emptied/file", "removed", "renamed"];
 
@@ -145,6 +146,16 @@ fn a_saved_start_has_the_changes_until_the_user_edits_a_file_below_them() {
 }
 
 #[test]
+fn a_snapshot_has_what_the_fixture_has_changed() {
+    testkit::require!(virtual time);
+    let bench = project(SHOW);
+    bench.write("setup.sh", CHANGES);
+    run(&bench, &["fixture.setup=['sh setup.sh .']", "fixture.snapshots=kept"]).says(&["from the snapshot"]);
+    assert_eq!(log(&bench), CHANGED);
+    assert_unchanged(&bench);
+}
+
+#[test]
 fn nothing_is_changed_or_left_mounted_after_a_kill() {
     testkit::require!(virtual time);
     let bench = project(&format!("{CHANGES}\nwhile :; do :; done"));
@@ -174,12 +185,18 @@ fn mounts_in_the_project_are_private_too() {
         assert_eq!(log(&bench), CHANGED, "{mount}");
         assert_unchanged(&bench);
     }
-    let bench = project("echo $(cat appended data/nested created moved) $(ls removed renamed emptied/* 2>/dev/null)");
+    let bench = project(SHOW);
     bench.write("setup.sh", CHANGES);
     let script = r#"mount --bind data data; "$@" --set virtual.saved_start=true --set 'system.setup=sh setup.sh .'"#;
     in_shell(&bench, &["unshare", "-Urm"], script).expect(0).says(&["an earlier first start"]);
     assert_eq!(log(&bench), CHANGED);
     assert_unchanged(&bench);
+
+    let script = r#"mount --bind data data; "$@" --set fixture.snapshots=kept --set "fixture.setup=['sh setup.sh .']""#;
+    in_shell(&bench, &["unshare", "-Urm"], script).expect(0);
+    bench.write("node.sh", &format!("echo edited; {}", read(&bench, "node.sh")));
+    in_shell(&bench, &["unshare", "-Urm"], script).expect(0).says(&["from the snapshot"]);
+    assert_eq!(log(&bench), format!("edited\n{CHANGED}"));
 }
 
 #[test]
