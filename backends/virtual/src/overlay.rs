@@ -112,15 +112,18 @@ pub(crate) fn remove_unchanged(copy: &Path, original: &Path) {
     for entry in fs::read_dir(copy).into_iter().flatten().flatten() {
         let path = entry.path();
         let original = original.join(entry.file_name());
-        let (Ok(new), Ok(old)) = (entry.metadata(), original.symlink_metadata()) else { continue };
-        let is_same_link = new.is_symlink() && path.read_link().ok() == original.read_link().ok();
-        if new.is_dir() && old.is_dir() {
+        if is_folder(&path) && is_folder(&original) {
             remove_unchanged(&path, &original);
             let _ = fs::remove_dir(path);
-        } else if is_same_link
-            || (new.len(), new.mtime(), new.mtime_nsec()) == (old.len(), old.mtime(), old.mtime_nsec())
-        {
+        } else if is_unchanged(&path, &original) {
             let _ = fs::remove_file(path);
         }
     }
+}
+
+/// Whether the copy of a file or a link is still as its original.
+pub(crate) fn is_unchanged(copy: &Path, original: &Path) -> bool {
+    let (Ok(new), Ok(old)) = (copy.symlink_metadata(), original.symlink_metadata()) else { return false };
+    let is_same_link = new.is_symlink() && copy.read_link().ok() == original.read_link().ok();
+    is_same_link || (new.len(), new.mtime(), new.mtime_nsec()) == (old.len(), old.mtime(), old.mtime_nsec())
 }

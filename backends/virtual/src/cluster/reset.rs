@@ -48,7 +48,7 @@ impl VirtualCluster<'_> {
             Some((supervisor, world)) => supervisor.prepare_resets(world, &data.folder)?,
             None => NodeId::all(self.nodes()).try_for_each(|node| data.save_node(node, &self.node_folder(node)))?,
         }
-        shared.private_copies.iter().try_for_each(|copies| copies.save(&data.folder))?;
+        shared.private_copies.iter().try_for_each(|copies| copies.save(&data.folder).map(drop))?;
         shared.reset_data = Some(data);
         Ok(())
     }
