@@ -213,8 +213,13 @@ impl PlanWriter<'_> {
                 return Err(format!("there is no consistency model `{name}` for `{}`; {hint}", self.dialect.name()));
             }
         }
+        // As in Maelstrom, only the models decide about losses, and only `--availability` about errors.
+        self.line("\n[objectives]\nlost_writes = \"any\"");
+        if self.options.rate > 0.0 {
+            self.line("error_share = \"100%\"");
+        }
         if let Some((model, others)) = strongest(models).split_first() {
-            self.line(format!("\n[objectives]\nmodel = {}", toml_text::string(model)));
+            self.line(format!("model = {}", toml_text::string(model)));
             if !others.is_empty() {
                 self.line(format!("other_models = {}", toml_text::list(others)));
             }

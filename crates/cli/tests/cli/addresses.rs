@@ -27,7 +27,9 @@ fn server() -> Server {
 /// How many of 60 requests each URL gets.
 fn shares(urls: &[String], options: &[&str]) -> Vec<u64> {
     let urls = Vec::from_iter(urls.iter().map(String::as_str));
-    let output = Bench::new().assize(&[&["load", "-n", "60", "-c", "6", "--json"], &urls[..], options].concat());
+    let output = Bench::new().assize(
+        &[&["load", "-n", "60", "-c", "6", "--json", "--objective", "errors <= 50%"], &urls[..], options].concat(),
+    );
     let results = output.expect(0).json().remove(0);
     let rows = results["servers"].as_array().unwrap().iter().map(|row| &row["operations"]);
     rows.map(|counts| ["ok", "fail", "info"].iter().map(|key| counts[key].as_u64().unwrap()).sum()).collect()

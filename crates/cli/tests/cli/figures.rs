@@ -39,14 +39,15 @@ fn a_cache_does_not_hide_an_outage() {
 fn errors_stand_beside_the_latency() {
     testkit::require!(virtual time);
     let bench = Bench::new();
-    let ended = run(&bench, &["testbed=virtual", "system.vars.mode=fails"]).expect(0);
+    let ended = run(&bench, &["testbed=virtual", "system.vars.mode=fails", "objectives.error_share=30%"]).expect(0);
     let verdict = ended.out.split("\n\n").find(|lines| lines.starts_with("VALID")).expect("a verdict");
     assert!(verdict.contains("5 of 20 operations (25 %) failed"), "{verdict}");
     ended.says(&["answered only"]);
     let results = bench.results();
     assert_eq!(results["latency_us"]["p99"], "never");
     assert!(results["answered_latency_us"]["p99"].is_number(), "{results}");
-    run(&bench, &["testbed=virtual", "system.vars.mode=fails", "objectives.p99=10s"]).expect(1);
+    run(&bench, &["testbed=virtual", "system.vars.mode=fails", "objectives.error_share=30%", "objectives.p99=10s"])
+        .expect(1);
 }
 
 #[test]

@@ -76,7 +76,7 @@ fn a_jmeter_plan_sends_its_requests_and_its_results_are_jtl() {
     ["shop.jmx", "items.csv"].iter().for_each(|name| bench.write(name, &sample(name)));
     bench.assize(&["import", "shop.jmx", "-J", &format!("port={port}")]).expect(0).says(&["wrote shop.toml"]);
     bench.assize(&["import", "shop.jmx"]).refuses(64, &["exists already"]);
-    run(&bench, &["run", "shop.toml", "--set", "system.settle=0s"]).expect(0);
+    run(&bench, &["run", "shop.toml", "--set", "system.settle=0s", "--set", "objectives.error_share=20%"]).expect(0);
     assert_eq!(String::from_iter(requests.try_iter()), SHOP_REQUESTS);
     let jtl = bench.assize(&["export", "--format", "jtl"]).expect(0).out;
     let rows: Vec<Vec<&str>> = jtl.lines().map(|line| line.split(',').collect()).collect();

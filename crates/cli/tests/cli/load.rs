@@ -163,7 +163,7 @@ fn several_servers_share_the_load() {
     );
     assert_eq!(
         (code, &figures["statuses"]["200"], &figures["statuses"]["500"]),
-        (0, &100.into(), &100.into()),
+        (1, &100.into(), &100.into()),
         "{figures}"
     );
     let (_, figures) = load(&bench, &format!("{other}/broken"), &["--rate", "50/s", "--objective", "p50 < 1s"]);

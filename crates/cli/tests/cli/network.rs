@@ -104,7 +104,9 @@ fn virtual_time_has_regions_duplicates_and_reordering_and_repeats() {
     let bench = Bench::new();
     bench.write("plan.toml", &format!("{PLAN}{REGIONS}"));
     let digests = [(); 2].map(|()| {
-        let ended = bench.assize(&["run", "plan.toml", "--set", "testbed=virtual"]).expect(0);
+        let ended = bench
+            .assize(&["run", "plan.toml", "--set", "testbed=virtual", "--set", "untested=['bandwidth']"])
+            .expect(0);
         ended.says(&["fault #4 bandwidth all cannot be injected here", "round trips: asia–eu 300 ms"]);
         bench.digest()
     });
