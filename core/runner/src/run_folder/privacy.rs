@@ -29,7 +29,8 @@ pub fn create_runs_folder(path: &Path) -> io::Result<()> {
         return Ok(());
     }
     let create = || {
-        path.parent().map_or(Ok(()), fs::create_dir_all)?;
+        // If the parent is a file, the next error says so more clearly.
+        path.parent().filter(|parent| !parent.exists()).map_or(Ok(()), fs::create_dir_all)?;
         match DirBuilder::new().mode(RUNS_MODE).create(path) {
             Ok(()) => fs::write(path.join(IGNORE_FILE), IGNORE_ALL),
             // Another run has created it meanwhile.
