@@ -159,7 +159,7 @@ fn secret(bytes: &[u8]) {
 }
 
 fn unit(bytes: &[u8]) {
-    drop(runner::TextFile::decode(bytes.to_vec()));
+    drop(base::text::decode(bytes));
     with_text(bytes, |text| {
         let _ = (units::parse_duration(text).map(units::show_duration), units::parse_rate(text));
         let _ =

@@ -73,7 +73,6 @@ pub use faults::mechanism::{FaultMechanism, FaultMechanisms};
 pub use faults::scheduler::{FaultScheduler, POLL_INTERVAL};
 pub use reading::reader::{NAME_FIELD, PlanSource, PortablePlan};
 pub use reading::sessions::further_endpoints;
-pub use reading::text_file::TextFile;
 pub use reading::threads;
 pub use registry::{BackendKind, Registry};
 pub use run_folder::commit::GitCommit;

@@ -5,5 +5,4 @@
 
 pub(crate) mod reader;
 pub(crate) mod sessions;
-pub(crate) mod text_file;
 pub mod threads;

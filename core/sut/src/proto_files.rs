@@ -1,6 +1,5 @@
 //! Collects a `.proto` file and its imports into one text, the bundle, to send to load agents.
 
-use std::io;
 use std::path::{Path, PathBuf};
 
 use base::io_error::at;
@@ -16,19 +15,7 @@ const MAX_BUNDLE_BYTES: u64 = 16 << 20;
 /// # Errors
 /// If a file cannot be read, or they are too large.
 pub fn bundle(file: &Path, folders: &[PathBuf]) -> Result<String, String> {
-    bundle_with(file, folders, &|path| std::fs::read(path).and_then(base::text::decode))
-}
-
-/// As [`bundle`], with the caller's way to read and decode a file.
-///
-/// # Errors
-/// As [`bundle`].
-pub fn bundle_with(
-    file: &Path,
-    folders: &[PathBuf],
-    read_text: &dyn Fn(&Path) -> io::Result<String>,
-) -> Result<String, String> {
-    let first = read(file, read_text)?;
+    let first = read(file)?;
     if first.starts_with(SEPARATOR) {
         return Ok(first);
     }
@@ -44,7 +31,7 @@ pub fn bundle_with(
         for import in imports(&text) {
             let path = folders.iter().map(|folder| folder.join(import)).find(|path| path.is_file());
             if let Some(path) = path.filter(|_| files.iter().all(|(name, _)| name != import)) {
-                files.push((import.to_string(), read(&path, read_text)?));
+                files.push((import.to_string(), read(&path)?));
             }
         }
         next += 1;
@@ -58,11 +45,11 @@ pub fn unbundle(bundle: &str) -> Vec<(&str, &str)> {
     std::iter::from_fn(|| Some((parts.next()?, parts.next()?))).collect()
 }
 
-fn read(file: &Path, read_text: &dyn Fn(&Path) -> io::Result<String>) -> Result<String, String> {
+fn read(file: &Path) -> Result<String, String> {
     if file.metadata().is_ok_and(|it| it.len() > MAX_BUNDLE_BYTES) {
         return Err(too_large(file));
     }
-    read_text(file).map_err(|error| at(file, error).to_string())
+    base::text::read(file).map_err(|error| at(file, error).to_string())
 }
 
 fn too_large(file: &Path) -> String {

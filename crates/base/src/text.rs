@@ -1,33 +1,53 @@
-//! Decodes text files saved as UTF-8, UTF-16 or Latin-1, and shortens texts for messages.
+//! Decodes text files that are UTF-8 or have a byte order mark, and shortens texts for messages.
 
 use std::io;
+use std::path::Path;
+
+use encoding_rs::UTF_8;
+
+const HOW_TO_SAVE: &str =
+    "save it as UTF-8 (in Excel, as \"CSV UTF-8\"), or convert it with `iconv -f ENCODING -t UTF-8`";
 
 /// The first `max_chars` characters, and `...` if there are more.
 pub fn shortened(text: &str, max_chars: usize) -> String {
     text.char_indices().nth(max_chars).map_or_else(|| text.to_string(), |(end, _)| format!("{}...", &text[..end]))
 }
 
-/// Decodes UTF-8, or what Windows saves instead: UTF-16 with or without a byte order mark, or one
-/// byte per character.
+/// Reads a file, and [decodes](decode) it.
 ///
 /// # Errors
-/// If the bytes are not text.
-pub fn decode(bytes: Vec<u8>) -> io::Result<String> {
-    let words = |bytes: &[u8], from_bytes: fn([u8; 2]) -> u16| {
-        let words: Vec<u16> = bytes.chunks_exact(2).map(|pair| from_bytes([pair[0], pair[1]])).collect();
-        String::from_utf16_lossy(&words)
+/// If it cannot be read or decoded. The caller adds the file's name.
+pub fn read(file: impl AsRef<Path>) -> io::Result<String> {
+    decode(&std::fs::read(file)?)
+}
+
+/// Decodes UTF-8, or the encoding of a byte order mark, which is dropped. No encoding is guessed,
+/// because a wrong guess would change the user's data without an error.
+///
+/// # Errors
+/// If the bytes are anything else. The message says how to save the file.
+pub fn decode(bytes: &[u8]) -> io::Result<String> {
+    let (text, encoding, has_errors) = UTF_8.decode(bytes);
+    // UTF-16 without a mark can be valid UTF-8, with a zero byte beside each Latin letter.
+    let Some(first) = text.find(|letter: char| letter == '\0' || (has_errors && letter == char::REPLACEMENT_CHARACTER))
+    else {
+        return Ok(text.into_owned());
     };
-    Ok(match bytes[..] {
-        [0xff, 0xfe, ..] => words(&bytes[2..], u16::from_le_bytes),
-        [0xfe, 0xff, ..] => words(&bytes[2..], u16::from_be_bytes),
-        // Text has no zero bytes, except in UTF-16, where each Latin letter has one.
-        [a, 0, b, 0, ..] if a > 0 && b > 0 => words(&bytes, u16::from_le_bytes),
-        [0, a, 0, b, ..] if a > 0 && b > 0 => words(&bytes, u16::from_be_bytes),
-        _ if bytes.contains(&0) => return Err(io::Error::new(io::ErrorKind::InvalidData, "it is not a text file")),
-        _ => {
-            String::from_utf8(bytes).unwrap_or_else(|other| other.as_bytes().iter().copied().map(char::from).collect())
-        }
-    })
+    let line = text[..first].matches('\n').count() + 1;
+    let message = format!("line {line} is not {} text; {HOW_TO_SAVE}", encoding.name());
+    Err(io::Error::new(io::ErrorKind::InvalidData, message))
+}
+
+/// Like [`decode`], for files in which a damaged letter does no harm, such as logs. It becomes U+FFFD.
+///
+/// # Errors
+/// If the bytes are not text at all.
+pub fn decode_lossy(bytes: &[u8]) -> io::Result<String> {
+    let (text, ..) = UTF_8.decode(bytes);
+    if text.contains('\0') {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "it is not a text file"));
+    }
+    Ok(text.into_owned())
 }
 
 /// Splits `KEY=VALUE`.
@@ -45,16 +65,35 @@ pub fn split_setting(text: &str) -> Result<(String, String), String> {
 mod tests {
     use super::*;
 
+    fn utf16(text: &str, to_bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
+        text.encode_utf16().flat_map(to_bytes).collect()
+    }
+
     #[test]
-    fn however_it_was_saved_it_reads_the_same() {
-        let text = "name = \"f\u{fc}nf\"\r\n";
-        let words = |of: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(of).collect::<Vec<u8>>();
-        let (little, big) = (words(u16::to_le_bytes), words(u16::to_be_bytes));
-        let latin: Vec<u8> = text.chars().map(|letter| letter as u8).collect();
-        let marked = |mark: [u8; 2], words: &[u8]| [&mark, words].concat();
-        for saved in [text.into(), marked([0xff, 0xfe], &little), marked([0xfe, 0xff], &big), little, big, latin] {
-            assert_eq!(decode(saved).unwrap(), text);
+    fn unicode_reads_the_same_however_it_was_saved() {
+        let text = "name\r\n李四 \u{fffd}\r\n";
+        let marked = format!("\u{feff}{text}");
+        for saved in [text.into(), utf16(&marked, u16::to_le_bytes), utf16(&marked, u16::to_be_bytes), marked.into()] {
+            assert_eq!(decode(&saved).unwrap(), text);
         }
-        assert!(decode(b"\x7fELF\x02\x01\x01\0\0".to_vec()).is_err());
+    }
+
+    #[test]
+    fn other_bytes_are_refused_with_their_line() {
+        for (saved, start) in [
+            (&b"name\n\xc0\xee\xcb\xc4\n"[..], "line 2 is not UTF-8 text; save it as UTF-8"),
+            (b"M\xfcller", "line 1 is not UTF-8 text"),
+            (&utf16("name", u16::to_le_bytes), "line 1 is not UTF-8 text"),
+            (b"\xff\xfea\0\0\xd8", "line 1 is not UTF-16LE text"),
+        ] {
+            let error = decode(saved).unwrap_err().to_string();
+            assert!(error.starts_with(start), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_log_may_have_damaged_letters() {
+        assert_eq!(decode_lossy(b"M\xfcller").unwrap(), "M\u{fffd}ller");
+        assert!(decode_lossy(b"\x7fELF\x02\x01\x01\0\0").is_err());
     }
 }

@@ -40,9 +40,7 @@ pub fn url_load_job(options: &mut LoadOptions) -> io::Result<(Job, Vec<MemoryFil
     let (mut contents, protocol) = (Vec::new(), options.protocol.clone());
     let copies = copy_files(options, &mut |file| {
         let bytes = match protocol.proto.as_deref() == Some(file) {
-            true => sut::proto_files::bundle_with(file, &protocol.proto_path, &crate::input::read_text)
-                .map_err(io::Error::other)?
-                .into_bytes(),
+            true => sut::proto_files::bundle(file, &protocol.proto_path).map_err(io::Error::other)?.into_bytes(),
             false => std::fs::read(file).map_err(|error| at(file, error))?,
         };
         contents.push(bytes.clone());

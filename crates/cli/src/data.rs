@@ -18,7 +18,7 @@ pub struct DataOptions {
 }
 
 pub fn command(options: &DataOptions) -> CliResult {
-    let text = crate::input::read_text(&options.file);
+    let text = base::text::read(&options.file);
     let text = text.map_err(|error| Exit::NoInput.error(base::io_error::at(&options.file, error)))?;
     let datasets = read(&options.file.to_string_lossy(), &text).map_err(run::RunError::from)?;
     let dataset = match (&options.name, &datasets[..]) {

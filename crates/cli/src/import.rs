@@ -43,7 +43,7 @@ pub fn command(arguments: &ImportArguments) -> CliResult {
     // A file that is cut off must be too long also without its byte order mark.
     let limit = MAX_INPUT_BYTES as u64 + 4;
     let bytes = if file == dash { read_stdin(limit) } else { input::read_start(file, limit) };
-    let text = bytes.and_then(|bytes| input::decode(file, bytes)).map_err(|error| {
+    let text = bytes.and_then(|bytes| base::text::decode(&bytes)).map_err(|error| {
         let exit = if error.kind() == io::ErrorKind::InvalidData { Exit::BadData } else { Exit::NoInput };
         exit.error(base::io_error::at(file, error))
     })?;
@@ -75,12 +75,10 @@ fn read_stdin(limit: u64) -> io::Result<Vec<u8>> {
 fn data_text(path: &Path) -> Option<String> {
     const MAX_BYTES: u64 = 4 << 20;
     let is_whole = path.metadata().ok().filter(|it| it.is_file())?.len() <= MAX_BYTES;
-    let mut bytes = input::read_start(path, if is_whole { MAX_BYTES } else { 1 << 16 }).ok()?;
-    // Half a character at the end would rule out the right encoding.
-    if !is_whole && let Some(end) = bytes.iter().rposition(|byte| matches!(byte, b'\n' | b'\r')) {
-        bytes.truncate(end);
-    }
-    let text = input::decode(path, bytes).unwrap_or_default();
+    let bytes = input::read_start(path, if is_whole { MAX_BYTES } else { 1 << 16 }).ok()?;
+    // The beginning of a file may end in half a character.
+    let text = if is_whole { base::text::decode(&bytes) } else { base::text::decode_lossy(&bytes) };
+    let text = text.unwrap_or_default();
     // Excel for the Mac ends lines with a carriage return alone.
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     Some(if is_whole && !text.is_empty() {

@@ -35,7 +35,7 @@ impl OpenApiOptions {
         let bytes = crate::input::read_start(file, MAX_FILE_BYTES + 1)
             .map_err(|error| Exit::NoInput.error(format!("`{name}` cannot be read: {error}")))?;
         check_size(file, bytes.len() as u64)?;
-        let text = crate::input::decode(file, bytes).map_err(|error| error.to_string());
+        let text = base::text::decode(&bytes).map_err(|error| error.to_string());
         let workload = text.and_then(|text| openapi::draft_workload(&bundled(file, &text)?, self.resource.as_deref()));
         workload.map(Some).map_err(|reason| Exit::BadData.error(format!("`{name}` gives no workload: {reason}")))
     }
@@ -61,7 +61,7 @@ fn read_referred(file: &ReferredFile) -> Result<String, String> {
         return Err("it is no regular file".into());
     }
     let bytes = crate::input::read_start(&path, MAX_FILE_BYTES);
-    bytes.and_then(|bytes| crate::input::decode(&path, bytes)).map_err(|error| error.to_string())
+    bytes.and_then(|bytes| base::text::decode(&bytes)).map_err(|error| error.to_string())
 }
 
 fn check_size(file: &Path, bytes: u64) -> CliResult<()> {

@@ -343,7 +343,7 @@ fn with_program(results: &report::RunResults) -> report::RunResults {
 
 /// Name and text of a plan: a file, or the name of a built-in plan.
 pub fn plan_text(name: &str) -> Result<(String, String), RunError> {
-    match crate::input::read_text(Path::new(name)) {
+    match base::text::read(Path::new(name)) {
         Ok(text) => Ok((name.to_string(), text)),
         Err(error) => match registry::plans::find_text(name) {
             Some((name, text)) => Ok((name, text.to_string())),

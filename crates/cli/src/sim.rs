@@ -329,7 +329,7 @@ fn save_case(file: &Path, info: &ReferenceProtocol, target: &ObjectWorkload, cas
 fn replay(file: &Path, options: &SimOptions) -> CliResult {
     let case_in_folder = file.join("case.json");
     let file = if case_in_folder.exists() { &case_in_folder } else { file };
-    let text = crate::input::read_text(file).map_err(|error| Exit::NoInput.error(io_error::at(file, error)))?;
+    let text = base::text::read(file).map_err(|error| Exit::NoInput.error(io_error::at(file, error)))?;
     let bad_data = |what: String| Exit::BadData.error(format!("{}: {what}", file.display()));
     let saved: CaseFile = serde_json::from_str(&text).map_err(|error| bad_data(error.to_string()))?;
     if saved.format != CASE_FORMAT {

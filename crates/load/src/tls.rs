@@ -57,7 +57,7 @@ fn read_certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, pem::E
 
 /// The text without byte order marks. A bundle may have one from each file that it was joined from.
 fn read_pem(file: &Path) -> Result<String, pem::Error> {
-    let text = std::fs::read(file).and_then(base::text::decode).map_err(pem::Error::Io)?;
+    let text = std::fs::read(file).and_then(|bytes| base::text::decode_lossy(&bytes)).map_err(pem::Error::Io)?;
     Ok(text.replace('\u{feff}', ""))
 }
 

@@ -106,8 +106,8 @@ pub fn load(from: &str, name: &str) -> Result<(String, String), String> {
             .or_else(|| find(name).map(|plan| (plan.name.to_string(), plan.text)))
             .or_else(|| products::find_plan(name))
     };
-    match runner::TextFile::read(&file) {
-        Ok(content) => Ok((file_name, content.text)),
+    match base::text::read(&file) {
+        Ok(text) => Ok((file_name, text)),
         Err(error) => match built_in() {
             Some((name, text)) => Ok((name, text.to_string())),
             None => Err(format!("`{file_name}`: {}", base::io_error::explain(&error))),

@@ -66,8 +66,8 @@ pub fn read_table(table_file: &Path, corrections: Option<&Path>) -> Result<Vec<E
 }
 
 fn read_columns(file: &Path, columns: [&str; 5]) -> Result<Vec<[String; 5]>, String> {
-    let text = std::fs::read(file).and_then(runner::TextFile::decode).map_err(|error| base::io_error::explain(&error));
-    text.and_then(|content| table(&content.text, columns)).map_err(|message| format!("{}: {message}", file.display()))
+    let text = base::text::read(file).map_err(|error| base::io_error::explain(&error));
+    text.and_then(|text| table(&text, columns)).map_err(|message| format!("{}: {message}", file.display()))
 }
 
 /// Extracts the named columns from each line. The column `verdict` must hold a valid verdict.

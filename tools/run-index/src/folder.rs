@@ -99,7 +99,7 @@ impl RunsFolder {
         };
         let mut bytes = Vec::new();
         file.take(MAX_READ_BYTES).read_to_end(&mut bytes)?;
-        base::text::decode(bytes).map(Some)
+        base::text::decode_lossy(&bytes).map(Some)
     }
 
     /// The names of the regular files and of the folders in a folder, each sorted.

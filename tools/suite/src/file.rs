@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use plan::Table;
-use runner::TextFile;
 
 use crate::case::{Case, CaseSettings, Target, read_id};
 use crate::error::SuiteError;
@@ -26,13 +25,8 @@ impl Suite {
     /// # Errors
     /// If there is no such file, or everything that is wrong with it.
     pub fn read(file: &Path) -> Result<Suite, SuiteError> {
-        match TextFile::read(file) {
-            Ok(content) => {
-                let mut suite = Suite::parse(file, &content.text)?;
-                let guess = content.warning(&file.to_string_lossy());
-                suite.warnings.extend(guess.map(|guess| format!("{guess}; {}", TextFile::HINT)));
-                Ok(suite)
-            }
+        match base::text::read(file) {
+            Ok(text) => Suite::parse(file, &text),
             Err(_) if registry::plans::find_text(&file.to_string_lossy()).is_some() => {
                 Ok(Suite::from_plan(file, &file.to_string_lossy()))
             }
@@ -40,7 +34,7 @@ impl Suite {
         }
     }
 
-    /// What may have been misread, such as a file whose encoding is a guess.
+    /// The warnings about its settings.
     pub fn warnings(&self) -> &[String] {
         &self.warnings
     }

@@ -211,8 +211,8 @@ pub fn packages(jobs: &[Job]) -> BTreeMap<&'static str, BTreeSet<String>> {
 
 /// A plan from a file or a built-in one, and whether it sets a seed.
 fn read_plan(name: &str, set: &[Setting]) -> Result<(RunPlan, bool), String> {
-    let (name, text) = match runner::TextFile::read(name) {
-        Ok(content) => (name.to_string(), content.text),
+    let (name, text) = match base::text::read(name) {
+        Ok(text) => (name.to_string(), text),
         Err(error) => registry::plans::find_text(name).map(|(name, text)| (name, text.into())).ok_or_else(|| {
             format!("the plan `{name}` is not built in, and cannot be read: {}", base::io_error::explain(&error))
         })?,

@@ -1,7 +1,6 @@
 //! Reads a plan file into a [`RunPlan`]. Each part of assize reads its own section, and all errors
 //! are reported at once.
 
-use std::cell::RefCell;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::Duration;
 
@@ -27,7 +26,6 @@ use crate::plan::{
     model, online_checker_for,
 };
 use crate::reading::sessions;
-use crate::reading::text_file::TextFile;
 use crate::reading::threads;
 use crate::registry::{BackendKind, Registry};
 use crate::run_folder::secrets::{self, Redact};
@@ -159,21 +157,12 @@ impl Registry {
         (self.load_plan)(from, name)
     }
 
-    /// Parses a file with those that it extends. The document warns of each encoding that is a guess.
+    /// Parses a file with those that it extends.
     ///
     /// # Errors
     /// If a file cannot be read, or is not TOML.
     pub fn parse_document(&self, name: &str, text: &str) -> Result<Document, Diagnostics> {
-        let warnings = RefCell::new(Vec::new());
-        let load = |from: &str, base: &str| {
-            self.load_file(from, base)
-                .inspect(|(file, _)| warnings.borrow_mut().extend(TextFile::warning_of_file(file)))
-        };
-        let document = Document::parse_with(name, text, &load)?;
-        for warning in warnings.take() {
-            document.root().warning("", warning, TextFile::HINT);
-        }
-        Ok(document)
+        Document::parse_with(name, text, &|from: &str, base: &str| self.load_file(from, base))
     }
 
     /// The reference of every section below the top level, in the order of the flow.

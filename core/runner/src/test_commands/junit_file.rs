@@ -46,7 +46,7 @@ pub(super) fn read(output: &SdkOutput) -> Result<Vec<JunitCase>, String> {
         Err(_) | Ok(0) => Err("it wrote no JUnit file".into()),
         Ok(length) if length as u64 > MAX_BYTES => Err(unreadable("it is larger than 16 MiB".into())),
         Ok(_) => {
-            let text = base::text::decode(bytes).map_err(|error| unreadable(error.to_string()))?;
+            let text = base::text::decode_lossy(&bytes).map_err(|error| unreadable(error.to_string()))?;
             junit::parse(&text).map_err(unreadable)
         }
     }

@@ -29,7 +29,7 @@ pub fn write(
 
 /// Reads a certificate.
 pub fn read(file: &Path) -> CliResult<Certificate> {
-    let text = crate::input::read_text(file).map_err(|error| {
+    let text = base::text::read(file).map_err(|error| {
         let exit = if error.kind() == std::io::ErrorKind::NotFound { Exit::NoInput } else { Exit::BadData };
         exit.error(format!("{}: {}", file.display(), explain(&error)))
     })?;

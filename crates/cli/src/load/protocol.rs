@@ -55,8 +55,7 @@ impl ProtocolOptions {
             return Err(message.to_string());
         }
         if let Some(file) = &self.proto {
-            let schema =
-                Schema::compile(&sut::proto_files::bundle_with(file, &self.proto_path, &crate::input::read_text)?)?;
+            let schema = Schema::compile(&sut::proto_files::bundle(file, &self.proto_path)?)?;
             schema.check(&config.target.path, Some(&config.body), false)?;
             protocol.settings.schema = Some(schema);
         }

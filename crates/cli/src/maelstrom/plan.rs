@@ -290,7 +290,7 @@ fn names(options: &MaelstromOptions) -> Result<Vec<String>, String> {
         (None, None) if options.nodes.is_empty() => numbered(1..6),
         (None, file) => {
             let read = |file: &std::path::PathBuf| {
-                crate::input::read_text(file).map_err(|error| base::io_error::at(file, error).to_string())
+                base::text::read(file).map_err(|error| base::io_error::at(file, error).to_string())
             };
             let listed = file.as_ref().map(read).transpose()?.unwrap_or_default();
             listed.split_whitespace().chain(words(&options.nodes)).map(str::to_string).collect()

@@ -153,7 +153,7 @@ fn a_step_that_reads_in_the_wrong_place_differs_from_a_stale_one() {
 }
 
 #[test]
-fn a_guessed_encoding_is_named_in_any_file_of_a_plan() {
+fn any_file_of_a_plan_that_is_not_unicode_is_refused_by_name() {
     testkit::require!(virtual time);
     let bench = bench("register");
     let gbk = b"# \xd5\xe2\xca\xc7\xd2\xbb\xb8\xf6\xb2\xe2\xca\xd4\xce\xc4\xbc\xfe\n";
@@ -161,11 +161,10 @@ fn a_guessed_encoding_is_named_in_any_file_of_a_plan() {
     write("base.toml", &std::fs::read(bench.path("plan.toml")).expect("a plan"));
     write("store.conf", b"");
     write("suite.toml", b"case = [{ id = 'a', plan = 'plan.toml' }]");
-    bench.write("plan.toml", "extends = 'base.toml'\nsystem.files.config.template = 'store.conf'");
-    for name in ["base.toml", "store.conf"] {
-        check(&bench, &["try"], &[], 0, &format!("{name}` is not UTF-8, and is read as GBK"));
-    }
-    assert!(bench.assize(&["suite", "suite.toml"]).expect(0).err.contains("suite.toml` is not UTF-8"));
+    check(&bench, &["try"], &["system.files.config.template=store.conf"], 65, "store.conf`: line 1 is not UTF-8");
+    bench.write("plan.toml", "extends = 'base.toml'");
+    check(&bench, &["try"], &[], 65, "base.toml`: line 1 is not UTF-8");
+    bench.assize(&["suite", "suite.toml"]).refuses(66, &["suite.toml`: line 1 is not UTF-8"]);
 }
 
 #[test]

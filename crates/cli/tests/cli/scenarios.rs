@@ -72,24 +72,8 @@ fn chinese_names_reach_the_server_and_the_run_folder() {
          workload.scenario = [{ step = [{ request = 'GET /{people.name}' }] }]",
     );
     std::fs::write(bench.path("people.csv"), b"name\r\n\xb2\xe2\xca\xd4\xd3\xc3\xbb\xa7\r\n").unwrap();
-    let ended = bench.assize(&["run", "plan.toml"]).expect(0);
-    assert!((ended.out + &ended.err).contains("`people.csv` is not UTF-8, and is read as GBK"));
+    bench.assize(&["run", "plan.toml"]).refuses(65, &["people.csv`: line 2 is not UTF-8 text; save it as UTF-8"]);
+    bench.write("people.csv", "name\r\n测试用户\r\n");
+    bench.assize(&["run", "plan.toml"]).expect(0);
     assert!(bench.path("runs/latest").read_link().unwrap().to_string_lossy().ends_with("-注册-1"));
-}
-
-#[test]
-fn legacy_encodings_are_guessed_and_marks_are_dropped() {
-    let read = |bytes: &[u8]| {
-        let content = runner::TextFile::decode(bytes.to_vec()).unwrap();
-        (content.warning("a.csv").is_some(), content.text)
-    };
-    assert_eq!(read(b"\xef\xbb\xbfa"), (false, "a".into()));
-    assert_eq!(read(b"\xff\xfe\x4b\x6d"), (false, "测".into()));
-    assert_eq!(read(b"M\xfcller,5 \x80\n"), (true, "Müller,5 €\n".into()));
-    assert_eq!(read(b"\xcc\xee\xf1\xea\xe2\xe0\n"), (true, "Москва\n".into()));
-    assert_eq!(read(b"\x82\xb3\x82\xad\x82\xe7\x82\xb3\x82\xf1\n"), (true, "さくらさん\n".into()));
-    assert_eq!(
-        read(b"\xb3\xaf\xa4\x70\xa9\xfa\x2c\xa5\x78\xa5\x5f\xa5\xab\xa4\xa4\xa5\xbf\xb0\xcf\n"),
-        (true, "陳小明,台北市中正區\n".into())
-    );
 }

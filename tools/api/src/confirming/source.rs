@@ -5,7 +5,6 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use openapi::{FileBundle, ReferredFile};
-use runner::TextFile;
 
 use crate::abort::{Abort, Sent, attempt};
 use crate::file::template::RequestTemplate;
@@ -67,7 +66,7 @@ fn read_local(path: &Path) -> io::Result<String> {
     }
     let mut bytes = Vec::new();
     File::open(path)?.take(FileBundle::MAX_BYTES as u64).read_to_end(&mut bytes)?;
-    Ok(TextFile::decode(bytes)?.text)
+    base::text::decode(&bytes)
 }
 
 /// Logs in if the server asks for that.

@@ -5,7 +5,6 @@ use std::io::{self, Read};
 use std::path::{Component, Path};
 
 use import::{MAX_INPUT_BYTES, RecordedTraffic, RecordedVisit};
-use runner::TextFile;
 use zip::ZipArchive;
 
 /// How many more bytes a recording may have, unpacked; `None` once it has too many.
@@ -48,7 +47,7 @@ fn parse<T>(file: &str, parser: Parser<'_, T>) -> Result<T, String> {
 
 fn read_plain<T>(path: &Path, budget: &mut ByteBudget, parser: Parser<'_, T>) -> io::Result<Parsed<T>> {
     budget.charge(path.metadata()?.len() as usize)?;
-    let text = TextFile::read(path)?.text;
+    let text = base::text::read(path)?;
     Ok(parser(&text, &mut |name| {
         // A recording must not make us send any other file of the user.
         let is_beside = matches!(Vec::from_iter(Path::new(name).components())[..], [Component::Normal(_)]);

@@ -85,7 +85,7 @@ fn advisory_files(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
 }
 
 fn read(file: &Path) -> Result<Advisory, Box<dyn std::error::Error>> {
-    Ok(serde_json::from_str(base::text::decode(std::fs::read(file)?)?.trim_start_matches('\u{feff}'))?)
+    Ok(serde_json::from_str(&base::text::read(file)?)?)
 }
 
 fn packages(target: &Target<'_>) -> Result<Vec<Package>, String> {

@@ -61,10 +61,7 @@ fn differences(locked: &BTreeMap<String, String>, current: &BTreeMap<String, Str
 }
 
 fn read_lock(lock: &Path) -> Result<BTreeMap<String, String>, String> {
-    let text = std::fs::read(lock)
-        .and_then(base::text::decode)
-        .map_err(|error| base::io_error::at(lock, error).to_string())?;
-    let text = text.trim_start_matches('\u{feff}');
+    let text = base::text::read(lock).map_err(|error| base::io_error::at(lock, error).to_string())?;
     if text.lines().next() != Some(HEADER) {
         return Err(format!("{} does not begin with `{HEADER}`", lock.display()));
     }

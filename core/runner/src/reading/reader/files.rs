@@ -11,8 +11,6 @@ use plan::{Diagnostics, Document, Table};
 use workload::records::Dataset;
 use workload::{Arrivals, Profile, scenario, trace};
 
-use crate::reading::text_file::TextFile;
-
 /// Seconds added to the load phase for the response to a trace's last operation.
 const LAST_RESPONSE_SECONDS: f64 = 0.1;
 
@@ -32,14 +30,7 @@ fn attach_proto(document: &mut Document, plan: &str) -> Vec<(String, String)> {
     let locate = |name: &String| std::path::absolute(find(plan, name)).unwrap_or_default();
     let Some(file) = client.get("proto").as_ref().map(locate) else { return Vec::new() };
     let folders: Vec<PathBuf> = client.get::<Vec<String>>("proto_path").iter().flatten().map(locate).collect();
-    let bundle = sut::proto_files::bundle_with(&file, &folders, &|path| {
-        let content = TextFile::read(path)?;
-        if let Some(warning) = content.warning(&path.to_string_lossy()) {
-            client.warning("proto", warning, TextFile::HINT);
-        }
-        Ok(content.text)
-    });
-    document.attach("client.proto", bundle);
+    document.attach("client.proto", sut::proto_files::bundle(&file, &folders));
     let quoted = |path: &PathBuf| plan::toml_text::string(&path.display().to_string());
     let list = format!("[{}]", folders.iter().map(quoted).collect::<Vec<_>>().join(", "));
     let list = (!folders.is_empty()).then(|| ("client.proto_path".to_string(), list));
@@ -158,11 +149,7 @@ fn generate(dataset: &Dataset) -> Result<String, String> {
 /// as written.
 fn read_file(plan: &str, name: &str, section: &Table<'_>) -> (Result<String, String>, String) {
     let file = find(plan, name);
-    let content = TextFile::read(&file);
-    if let Some(warning) = content.as_ref().ok().and_then(|content| content.warning(name)) {
-        section.warning("file", warning, TextFile::HINT);
-    }
-    let text = content.map(|content| content.text).map_err(|error| base::io_error::at(&file, error).to_string());
+    let text = base::text::read(&file).map_err(|error| base::io_error::at(&file, error).to_string());
     let file = std::fs::canonicalize(&file).unwrap_or(file);
     let unexpanded = section.unexpanded().get::<String>("file").filter(|unexpanded| unexpanded != name);
     (text, plan::toml_text::string(&unexpanded.unwrap_or_else(|| file.display().to_string())))

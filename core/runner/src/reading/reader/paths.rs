@@ -10,7 +10,6 @@ use plan::Document;
 use sut::shell::quote_after;
 
 use crate::extension::interface::TextKind;
-use crate::reading::text_file::TextFile;
 use crate::registry::Registry;
 
 const PLAN_DIR: &str = "{plan_dir}";
@@ -37,7 +36,6 @@ const COMMANDS: [&str; 11] = [
 /// Rewrites the paths of a plan, and attaches the files that they name.
 pub(super) fn resolve(document: &mut Document, plan: &str, registry: &Registry) {
     let (mut attached, load) = (Vec::new(), registry.load_plan);
-    let mut warnings = Vec::new();
     let mut too_large = Vec::new();
     let is_in_service = settings_in_services(document);
     document.edit_strings(&mut |setting, source, text| {
@@ -56,7 +54,6 @@ pub(super) fn resolve(document: &mut Document, plan: &str, registry: &Registry) 
                 }
                 let loaded = load(source, &relative).or_else(|error| load("", &relative).map_err(|_| error));
                 if let Ok((name, _)) = &loaded {
-                    warnings.extend(TextFile::warning_of_file(name));
                     *text = std::path::absolute(name)
                         .ok()
                         .filter(|path| path.exists())
@@ -80,9 +77,6 @@ pub(super) fn resolve(document: &mut Document, plan: &str, registry: &Registry) 
     for (setting, file) in too_large {
         let message = format!("`{file}` is too large: `{setting}` may have at most {} MiB", MAX_ATTACHED_BYTES >> 20);
         document.root().error("", message, "keep only the part that the test needs");
-    }
-    for warning in warnings {
-        document.root().warning("", warning, TextFile::HINT);
     }
     for (setting, content) in attached {
         // A node's template is filled from the environment only when the node is set up.

@@ -14,7 +14,7 @@ pub struct Certificate {
 impl Certificate {
     /// The first certificate of a PEM file.
     pub fn read(file: &str) -> Option<Certificate> {
-        Certificate::from_pem(&base::text::decode(std::fs::read(file).ok()?).ok()?)
+        Certificate::from_pem(&base::text::decode_lossy(&std::fs::read(file).ok()?).ok()?)
     }
 
     fn from_pem(pem: &str) -> Option<Certificate> {
