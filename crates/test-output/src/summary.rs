@@ -1,15 +1,22 @@
-//! Reads what pytest, unittest, `go test`, `cargo test`, Maven, Jest and k6 print about their tests.
+//! Reads what test runners print about their tests: pytest, unittest, `go test`, `cargo test`, Maven,
+//! Gradle, Jest, Vitest, `node --test` and k6.
 //!
 //! One command may start several runners, so their closing lines add up.
 
 use serde::{Deserialize, Serialize};
 
+use self::gradle::GradleReader;
 use self::jest::JestReader;
+use self::k6::K6Reader;
 use self::maven::MavenReader;
+use self::vitest::VitestReader;
 use crate::go_crash::{GoCrash, GoCrashReader};
 
+mod gradle;
 mod jest;
+mod k6;
 mod maven;
+mod vitest;
 
 /// More failed tests of one run are not named.
 const MAX_FAILURES: usize = 100;
@@ -30,8 +37,12 @@ pub struct TestSummary {
     is_failing: bool,
     /// How many tests were skipped.
     pub skipped: u64,
-    /// Whether Go has repeated a result instead of running the tests.
-    pub is_cached: bool,
+    /// Set if a runner has repeated a result instead of running the tests: who, and how to prevent that.
+    pub cache_hint: Option<&'static str>,
+    /// Whether Maven or Gradle has reported that its build failed, as it also does when it is interrupted.
+    pub has_failed_build: bool,
+    /// The exit code that Jest or Vitest has announced because it found no test.
+    pub no_tests_code: Option<i32>,
     /// The failed tests that are named, also before a closing line.
     pub failures: Vec<FailedCase>,
     /// The line in which k6 reports failed checks or an exception. Neither changes its exit code.
@@ -59,6 +70,9 @@ impl TestSummary {
         let mut crashes = GoCrashReader::default();
         let mut maven = MavenReader::default();
         let mut jest = JestReader::default();
+        let mut gradle = GradleReader::default();
+        let mut vitest = VitestReader::default();
+        let mut k6 = K6Reader::default();
         for line in lines {
             let line = go_json_output(&line).unwrap_or(line);
             crashes.read(&line);
@@ -70,8 +84,11 @@ impl TestSummary {
             read_cargo(line, &mut summary);
             maven.read(line, &mut summary);
             jest.read(line, &mut summary);
-            read_k6(line, &mut summary);
-            summary.skipped = summary.skipped.saturating_add(skips_of_node(line).unwrap_or(0));
+            gradle.read(line, &mut summary);
+            vitest.read(line, &mut summary);
+            read_no_test_files(line, &mut summary);
+            read_node(line, &mut summary);
+            k6.read(line, &mut summary);
         }
         summary.crash = crashes.finish();
         summary
@@ -242,7 +259,9 @@ impl GoReader {
             ["ok", _, time] if is_time(time) || time == "(cached)" => {
                 let GoReader { passed, skipped, .. } = std::mem::take(self);
                 summary.add_counts(&line.replace('\t', " "), [(skipped, "skipped")].into_iter());
-                summary.is_cached |= !is_time(time);
+                if !is_time(time) {
+                    summary.cache_hint = Some("`go test` took its results from its cache; add `-count=1`");
+                }
                 summary.has_passed |=
                     is_time(time) && !line.ends_with("[no tests to run]") && (passed > 0 || skipped == 0);
             }
@@ -276,42 +295,27 @@ fn read_cargo(line: &str, summary: &mut TestSummary) {
     }
 }
 
-/// Metrics such as `iterations...: 3`. Checks are `checks_failed...: 50.00% 1 out of 2`, and before
-/// k6 1.0 `checks...: 50.00% 1 out of 2` or `checks...: 50.00% ✓ 1 ✗ 1`, which count the passes.
-fn read_k6(line: &str, summary: &mut TestSummary) {
-    const NO_ITERATION: &str = "no iteration of k6 has finished";
-    if line.contains("level=error") && line.ends_with("source=stacktrace") {
-        summary.failed_checks = Some(line.into());
-    }
-    if line.starts_with("running (")
-        && let Some((complete, rest)) = line.rsplit(", ").next().and_then(split_count)
-        && rest.starts_with("complete and ")
-    {
-        summary.add_counts(NO_ITERATION, [(complete, "passed")].into_iter());
-    }
-    let Some((metric, values)) = line.split_once("..:") else { return };
-    let metric = metric.trim_matches(['.', ' ', '✓', '✗']);
-    let values = Vec::from_iter(values.split_whitespace().take(6));
-    let has_failed_checks = match (metric, &values[..]) {
-        ("checks_failed", [_, failed, "out", ..]) | ("checks", [_, "✓", _, "✗", failed]) => *failed != "0",
-        ("checks", [_, passed, "out", "of", all]) => passed != all,
-        _ => false,
-    };
-    if has_failed_checks {
-        summary.failed_checks = Some(format!("{metric}: {}", values.join(" ")));
-    }
-    // A metric without samples is left out, but `data_sent` is always there.
-    if matches!(metric, "iterations" | "data_sent") {
-        summary.closing_line.get_or_insert(NO_ITERATION.into());
-    }
-    if matches!(metric, "iterations" | "checks_total" | "checks") {
-        summary.has_passed |= values.first().is_some_and(|count| !["0", "0.00%"].contains(count)) || has_failed_checks;
+/// `No tests found, exiting with code 0` of Jest, and `No test files found, exiting with code 1` of Vitest.
+fn read_no_test_files(line: &str, summary: &mut TestSummary) {
+    let Some(rest) = line.strip_prefix("No tests found").or(line.strip_prefix("No test files found")) else { return };
+    let code = rest.strip_prefix(", exiting with code ").and_then(|code| code.parse().ok());
+    if code.is_some() || rest.starts_with(" related to files changed") {
+        summary.closing_line.get_or_insert(line.into());
+        summary.no_tests_code = code;
     }
 }
 
-/// `# skipped 1` of `node --test`.
-fn skips_of_node(line: &str) -> Option<u64> {
-    line.strip_prefix("# skipped ").or(line.strip_prefix("ℹ skipped "))?.parse().ok()
+/// `# pass 2`, `# fail 1` and `# skipped 1` of `node --test`, each on a line of its own.
+fn read_node(line: &str, summary: &mut TestSummary) {
+    let Some(total) = line.strip_prefix("# ").or(line.strip_prefix("ℹ ")) else { return };
+    let Some((word, count)) = total.split_once(' ') else { return };
+    let Ok(count) = count.trim().parse::<u64>() else { return };
+    match word {
+        "pass" => summary.add_counts(line, [(count, "passed")].into_iter()),
+        "fail" => summary.has_failed |= count > 0,
+        "skipped" => summary.skipped = summary.skipped.saturating_add(count),
+        _ => {}
+    }
 }
 
 /// Splits `3 passed`.
@@ -346,10 +350,20 @@ mod tests {
             "--- PASS: TestA (0.00s)\nok  \tshop/a\t(cached)",
             r#"{"Action":"output","Output":"?   \tshop/b\t[no test files]\n"}"#,
             "test result: ok. 0 passed; 0 failed; 1 ignored; 0 measured; 2 filtered out; finished in 0.00s",
+            "[INFO] --- surefire:3.5.3:test (default-test) @ shop ---\n[INFO] No tests to run.\n[INFO] BUILD SUCCESS",
+            "No tests found, exiting with code 0",
+            "No test files found, exiting with code 0",
+            " Test Files  1 skipped (1)\n      Tests  5 skipped (5)",
+            "> Task :cleanTest\n> Task :compileTestJava\n> Task :test FROM-CACHE",
+            "> Task :a:test NO-SOURCE\n> Task :b:integrationTest UP-TO-DATE",
+            "> Task :testClasses UP-TO-DATE\n> Task :e2e UP-TO-DATE\n3 actionable tasks: 3 up-to-date",
+            "# tests 1\n# pass 0\n# fail 0\n# skipped 1",
             "    vus.....: 1   min=1 max=1\n    data_sent.......: 0 B 0 B/s",
         ];
         let something = [
             "1 passed, 1 skipped in 0.01s",
+            "> Task :test UP-TO-DATE\n> Task :shop:e2eTest",
+            " Test Files  1 passed (1)\n      Tests  1 passed | 1 skipped (2)",
             "a.py s.    [ 50%]",
             "s.\nRan 1 test in 0.000s\n\nOK (skipped=1)",
             "Ran 2 tests in 0.000s\n\nOK (skipped=1)",
@@ -364,7 +378,17 @@ mod tests {
                 assert!(!read(&format!("{passed}\n{empty}")).has_run_nothing(), "{passed}");
             }
         }
-        for other in ["", "OK", "3 rows skipped in 0.1s", "5 imported, 2 failed in 0.1s", "ok 1 works", "ERROR a - b"] {
+        for other in [
+            "",
+            "OK",
+            "3 rows skipped in 0.1s",
+            "5 imported, 2 failed in 0.1s",
+            "ok 1 works",
+            "ERROR a - b",
+            "> Task :assemble UP-TO-DATE\nBUILD SUCCESSFUL in 1s\n2 actionable tasks: 2 up-to-date",
+            "[INFO] --- surefire:3:test (a) @ b ---\n[INFO] --- gatling:4:test (a) @ b ---\n[INFO] BUILD SUCCESS",
+            "No tests found in the table",
+        ] {
             let summary = read(other);
             assert!(summary.closing_line.is_none() && summary.failures.is_empty(), "{other}");
         }
@@ -385,6 +409,14 @@ mod tests {
             ("ERROR: test_a (x.A.test_a) (i=3)\nRan 5 tests in 0.001s\n\nFAILED (errors=1)", "x.A.test_a"),
             ("--- FAIL: TestA (0.00s)\n    --- FAIL: TestA/x (0.00s)\nFAIL\tshop/a\t0.017s", "TestA/x"),
             ("test a::b ... FAILED\ntest result: FAILED. 1 passed; 1 failed; 0 ignored", "a::b"),
+            (
+                "> Task :test FAILED\nT > books() FAILED\n    Error at T.java:2\n2 tests completed, 1 failed",
+                "T > books()",
+            ),
+            (
+                " FAIL  a.js > books\nError: no\n Test Files  1 failed (1)\n Tests  1 failed | 1 todo (2)",
+                "a.js > books",
+            ),
         ] {
             let summary = read(output);
             assert_eq!(Vec::from_iter(summary.failures.iter().map(|it| &it.name)), [name]);
@@ -433,6 +465,20 @@ mod tests {
     }
 
     #[test]
+    fn a_failure_outside_the_tests_is_seen_without_the_exit_code() {
+        for output in [
+            "Test Suites: 1 failed, 1 passed, 2 total\nTests:       3 passed, 3 total",
+            " Test Files  1 failed (1)\n      Tests  no tests",
+            "> Task :compileJava FAILED\nBUILD FAILED in 1s",
+            "[INFO] BUILD FAILURE",
+            "# pass 1\n# fail 1",
+            r#"level=error msg="thresholds on metrics 'checks' have been crossed""#,
+        ] {
+            assert!(read(output).has_failed || read(output).has_failed_build, "{output}");
+        }
+    }
+
+    #[test]
     fn a_failure_shows_before_the_closing_line() {
         for (output, shows_failure) in
             [("a.py .F", true), ("..E", true), ("test_a (x.A) ... FAIL", true), ("a.py .s", false)]
@@ -457,7 +503,10 @@ mod tests {
             ("checks_failed......: 0.00% 0 out of 2", false),
             ("checks.....: 50.00% 1 out of 2", true),
             ("checks.....: 100.00% 2 out of 2", false),
-            ("✓ checks.....: 50.00% ✓ 1   ✗ 1", true),
+            ("checks.....: 50.00% ✓ 1   ✗ 1", true),
+            // A threshold of the script allows these failures.
+            ("✓ checks.....: 50.00% ✓ 1   ✗ 1", false),
+            ("checks\n✓ 'rate>0.4' rate=50.00%\nchecks_failed......: 50.00% 1 out of 2", false),
             ("checks.....: 100.00% ✓ 2   ✗ 0", false),
         ] {
             assert_eq!(read(line).failed_checks.is_some(), has_failed, "{line}");

@@ -64,8 +64,8 @@ impl CommandReport {
         let failed = with(CaseOutcome::Failed).count();
         let skipped = with(CaseOutcome::Skipped).count();
         let summary = &mut self.summary;
-        // The file does not show that its results are from Go's cache.
-        let is_only_cached = summary.is_cached && !summary.has_passed;
+        // The file does not show that its results are from a cache.
+        let is_only_cached = summary.cache_hint.is_some() && !summary.has_passed;
         summary.has_passed = passed > 0 && !is_only_cached;
         summary.skipped = skipped as u64;
         if failed > 0 || !summary.has_failed {
@@ -123,9 +123,7 @@ impl CommandReport {
         }
         match end {
             CommandEnd::Exited(0) => self.outcome_of_success(baseline),
-            CommandEnd::Exited(code) if NO_TESTS_CODES.contains(code) && self.summary.has_run_nothing() => {
-                self.outcome_of_success(baseline)
-            }
+            CommandEnd::Exited(code) if self.means_no_tests(*code) => self.outcome_of_success(baseline),
             CommandEnd::Exited(code @ (126 | 127)) if !self.summary.has_failed => {
                 (TestOutcome::NotRun, format!("exit code {code}, as of a program that is missing"))
             }
@@ -140,14 +138,20 @@ impl CommandReport {
         }
     }
 
+    fn means_no_tests(&self, code: i32) -> bool {
+        self.summary.has_run_nothing() && (NO_TESTS_CODES.contains(&code) || self.summary.no_tests_code == Some(code))
+    }
+
     fn outcome_of_success(&self, baseline: Option<Omissions>) -> (TestOutcome, String) {
         let summary = &self.summary;
         let closing_line = summary.closing_line.as_deref().unwrap_or_default();
         let baseline = baseline.unwrap_or(self.omissions());
         if summary.has_failed {
             (TestOutcome::Failed, "exit code 0, but it reports a failed test".into())
-        } else if summary.has_run_nothing() && summary.is_cached {
-            (TestOutcome::NoTests, "`go test` took its results from its cache; add `-count=1`".into())
+        } else if summary.has_failed_build {
+            (TestOutcome::Failed, "exit code 0, but it reports a failed build".into())
+        } else if let Some(hint) = summary.cache_hint.filter(|_| summary.has_run_nothing()) {
+            (TestOutcome::NoTests, hint.into())
         } else if summary.has_run_nothing() {
             (TestOutcome::NoTests, format!("it ran no test, or skipped all ({closing_line})"))
         } else if let Some(error) = &self.junit_error {

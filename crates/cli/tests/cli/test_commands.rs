@@ -95,7 +95,12 @@ fn the_output_of_a_runner_counts() {
     };
     printing("\x1b[33m== \x1b[1m2 skipped\x1b(B\x1b[m in 0.01s ==", 0).expect(2).says(&["it ran no test"]);
     printing("no tests ran in 0.01s", 5).expect(2);
-    printing("checks_failed...: 50.00% 1 out of 2\niterations...: 1", 0).expect(0).says(&["checks of k6 failed"]);
+    printing("checks_failed...: 50.00% 1 out of 2\niterations...: 1", 0).expect(2).says(&["checks of k6 failed"]);
+    printing("No tests found, exiting with code 1", 1).expect(2);
+    printing("> Task :test FAILED\nBUILD FAILED in 2s", 0).expect(1).says(&["it reports a failed build"]);
+    printing("> Task :test UP-TO-DATE", 0).expect(2).says(&["`api` was not tested", "--rerun"]);
+    assert_eq!(bench.results()["untested"][0]["kind"], "no-tests");
+    run(&bench, &["untested=['api']", "tests.other={ command = 'true', pause = '400ms' }"]).expect(0);
     printing("FAILED a.py::pay[7] - twice\nFAILED a.py::pay[8]\nFAILED a.py::login\n3 failed in 0.1s", 0).expect(1);
     let results = bench.results();
     let tests = results["findings"].as_array().expect("findings").iter().map(|it| &it["fields"]["test"]);

@@ -205,7 +205,7 @@ finding_kinds! {
         title: ["the test `{command}` never ran", "no test ran"],
     }
     /// No run of a test command passed, and none failed without an excuse. Its program or its JUnit
-    /// file may be missing, or it skipped all its tests.
+    /// file may be missing.
     TestNotPassed = "test-not-passed", Undecided {
         fields: [command],
         title: ["the test `{command}` never passed"],
@@ -221,9 +221,9 @@ finding_kinds! {
         title: ["the test `{command}` has shown nothing since the faults", "no test has passed since the faults"],
     }
     /// k6 reported failed checks or an exception, neither of which changes its exit code.
-    FailedChecks = "failed-checks", Warning {
+    FailedChecks = "failed-checks", Undecided {
         fields: [command],
-        title: ["warning: checks of k6 failed in the test `{command}`"],
+        title: ["checks of k6 failed in the test `{command}`"],
     }
 
     // The other oracles.

@@ -28,10 +28,14 @@ pub(super) struct JestReader {
 
 impl JestReader {
     pub fn read(&mut self, line: &str, summary: &mut TestSummary) {
-        if let Some(counts) = totals(line) {
+        if let Some(counts) = totals(line, "Tests:") {
             let failed = counts.iter().find(|(_, word)| *word == "failed").map_or(0, |(count, _)| *count);
             summary.add_counts(line, counts.into_iter());
             summary.add_listed_failures(std::mem::take(self).listed, failed);
+        } else if let Some(counts) = totals(line, "Test Suites:") {
+            // A file that cannot be loaded fails without a failed test.
+            summary.has_failed |= counts.iter().any(|(count, word)| *count > 0 && *word == "failed");
+            self.lines_left = 0;
         } else if let Some(name) = line.strip_prefix("● ") {
             let is_test = !OTHER_HEADINGS.contains(&name.trim_end_matches(':')) && self.listed.len() < MAX_FAILURES;
             self.listed.extend(is_test.then(|| FailedCase { name: name.into(), message: String::new() }));
@@ -54,8 +58,8 @@ impl JestReader {
 }
 
 /// `Tests:  1 failed, 58 passed, 59 total`.
-fn totals(line: &str) -> Option<Vec<(u64, &str)>> {
-    let counts = line.strip_prefix("Tests:").filter(|counts| counts.ends_with(" total"))?;
+fn totals<'l>(line: &'l str, label: &str) -> Option<Vec<(u64, &'l str)>> {
+    let counts = line.strip_prefix(label).filter(|counts| counts.ends_with(" total"))?;
     counts.trim_start().split(", ").map(split_count).collect()
 }
 
@@ -63,5 +67,5 @@ fn totals(line: &str) -> Option<Vec<(u64, &str)>> {
 fn ends_message(line: &str) -> bool {
     let number = line.trim_start_matches(['>', ' ']).split_once(" |").map(|(number, _)| number);
     let is_source = number.is_some_and(|number| number.parse::<u32>().is_ok());
-    is_source || ["at ", "PASS ", "FAIL ", "Test Suites:"].iter().any(|start| line.starts_with(start))
+    is_source || ["at ", "PASS ", "FAIL "].iter().any(|start| line.starts_with(start))
 }

@@ -8,10 +8,15 @@
 
 use super::{FailedCase, MAX_FAILURES, TestSummary};
 
+/// With these goals other plugins run programs, which may be the tests.
+const RUNNING_GOALS: [&str; 5] = ["exec", "java", "jmeter", "run", "test"];
+
 #[derive(Default)]
 pub(super) struct MavenReader {
     is_in_list: bool,
     listed: Vec<FailedCase>,
+    /// The goal of Surefire or Failsafe that has printed no totals. Without tests, they print none.
+    silent_goal: Option<String>,
 }
 
 impl MavenReader {
@@ -23,12 +28,29 @@ impl MavenReader {
             let passed = run.saturating_sub(failed).saturating_sub(skipped);
             summary.add_counts(text.trim(), [(passed, "passed"), (failed, "failed"), (skipped, "skipped")].into_iter());
             summary.add_listed_failures(std::mem::take(self).listed, failed);
+        } else if let Some((plugin, goal)) = goal(text.trim()) {
+            if plugin.contains("surefire") || plugin.contains("failsafe") {
+                self.silent_goal = Some(format!("Maven's `{plugin}:{goal}` printed no totals"));
+            } else if RUNNING_GOALS.contains(&goal) {
+                self.silent_goal = None;
+            }
+        } else if text.trim() == "BUILD SUCCESS" {
+            summary.closing_line = summary.closing_line.take().or(self.silent_goal.take());
+        } else if levelled.is_some() && (text.trim() == "BUILD FAILURE" || text.starts_with(" Failed to execute goal "))
+        {
+            summary.has_failed_build = true;
         } else if let "Failures:" | "Errors:" | "Flakes:" = text.trim() {
             self.is_in_list = text.trim() != "Flakes:";
         } else if self.is_in_list && self.listed.len() < MAX_FAILURES {
             self.listed.extend(levelled.and_then(|text| failed_case(text.strip_prefix("   ")?)));
         }
     }
+}
+
+/// The plugin and the goal of `--- surefire:3.5.3:test (default-test) @ shop ---`.
+fn goal(line: &str) -> Option<(&str, &str)> {
+    let name = line.strip_prefix("--- ")?.strip_suffix(" ---")?.split(' ').next()?;
+    Some((name.split_once(':')?.0, name.rsplit_once(':')?.1))
 }
 
 /// The four counts. The lines of single classes have them too, and go on with a time.

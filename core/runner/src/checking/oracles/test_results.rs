@@ -1,14 +1,16 @@
 //! Decides from the recorded runs of the test commands whether they have passed.
 //!
 //! A failure counts unless the plan allows it during a fault. A command that was to run and never
-//! passed leaves the verdict `unknown`.
+//! passed leaves the verdict `unknown`. If its runner ran no test, it is listed as not tested.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use base::Time;
 use report::signature::without_numbers;
-use report::{BlamedRequest, Check, EvidenceLine, Finding, FindingKind, MetricTable, Review, Verdict};
+use report::{
+    BlamedRequest, Check, EvidenceLine, Finding, FindingKind, MetricTable, Review, Untested, UntestedKind, Verdict,
+};
 
 use super::AssertionRecord;
 use crate::plan::RunPlan;
@@ -52,7 +54,7 @@ impl TestResults {
         }
     }
 
-    /// The failures, or else the reasons why the commands prove too little; then the warnings.
+    /// The failures, or else the reasons why the commands prove too little.
     pub fn findings(&self) -> Vec<Finding> {
         let mut findings = Vec::from_iter(self.chosen().flat_map(|(record, runs)| self.failures(record, runs)));
         if findings.is_empty() {
@@ -129,7 +131,14 @@ impl TestResults {
         review.tables.extend((!table.rows.is_empty()).then_some(table));
         review.tests = test_cases::results(folder, &self.faults, &failed_runs);
         review.checks.extend(self.refused_fault());
+        review.untested.extend(self.untested());
         review
+    }
+
+    fn untested(&self) -> impl Iterator<Item = Untested> {
+        self.chosen().filter_map(|(record, runs)| {
+            Some(Untested::new(UntestedKind::NoTests, &record.name, &run_without_tests(runs)?.reason))
+        })
     }
 
     /// Many HTTP clients raise no error for a status, so their test goes on without its fault.
@@ -238,17 +247,31 @@ impl TestResults {
     }
 
     fn failed_checks(&self, record: &TestRecord, runs: &[TestRun]) -> Option<Finding> {
-        let (run, line) = runs.iter().find_map(|run| Some((run, run.failed_checks.as_ref()?)))?;
-        let hint =
-            "Only thresholds change the exit code of k6. To fail on this, add `thresholds: { checks: ['rate==1'] }`.";
+        let run = *self.unexcused(record, runs, |run| run.failed_checks.is_some()).first()?;
+        let line = run.failed_checks.as_ref()?;
+        let hint = "Only thresholds change the exit code of k6. Say how many checks must pass, as with \
+                    `thresholds: { checks: ['rate==1'] }`.";
         let finding = Finding::new(FindingKind::FailedChecks).with("command", &record.name);
         let evidence = [self.heading(run).into(), EvidenceLine::output(line), hint.into()];
         Some(finding.with_time(Time(run.start_ns).seconds()).with_evidence(evidence))
     }
 
+    fn counted_failures<'r>(&self, record: &TestRecord, runs: &'r [TestRun]) -> Vec<&'r TestRun> {
+        // Once a command has passed, the exit code of a missing program comes from inside it.
+        let was_found = has_passed(runs);
+        let has_failed =
+            |run: &TestRun| run.outcome == TestOutcome::Failed || (run.outcome == TestOutcome::NotRun && was_found);
+        self.unexcused(record, runs, has_failed)
+    }
+
     /// A command that may fail is excused from the start of a fault until the system has settled,
     /// and a run that began after the fault has passed. Its own faults excuse nothing.
-    fn counted_failures<'r>(&self, record: &TestRecord, runs: &'r [TestRun]) -> Vec<&'r TestRun> {
+    fn unexcused<'r>(
+        &self,
+        record: &TestRecord,
+        runs: &'r [TestRun],
+        has_failed: impl Fn(&TestRun) -> bool,
+    ) -> Vec<&'r TestRun> {
         let passed = || runs.iter().filter(|run| run.outcome == TestOutcome::Passed);
         let excused_span = |fault: &FaultRecord| {
             let recovered = passed().find(|run| run.start_ns >= fault.end_ns).map_or(u64::MAX, |run| run.end_ns);
@@ -259,16 +282,12 @@ impl TestResults {
         if record.may_fail && record.meets_faults {
             spans.extend(self.faults.iter().filter(|fault| !own_faults.contains(&fault.id)).map(excused_span));
         }
-        // Once a command has passed, the exit code of a missing program comes from inside it.
-        let was_found = has_passed(runs);
-        let has_failed =
-            |run: &&TestRun| run.outcome == TestOutcome::Failed || (run.outcome == TestOutcome::NotRun && was_found);
         let is_excused = |run: &TestRun| match run.is_retry {
-            true if run.has_given_up && was_found => false,
+            true if run.has_given_up && has_passed(runs) => false,
             true => !spans.is_empty(),
             false => spans.iter().any(|(from, to)| *from <= run.end_ns && run.start_ns <= *to),
         };
-        runs.iter().filter(has_failed).filter(|run| !is_excused(run)).collect()
+        runs.iter().filter(|run| has_failed(run) && !is_excused(run)).collect()
     }
 
     fn quote(&self, run: &TestRun) -> impl Iterator<Item = EvidenceLine> {
@@ -322,10 +341,20 @@ fn missing_pass(record: &TestRecord, runs: &[TestRun]) -> Option<Finding> {
         Some(line) if !is_undecided(last) => format!("{}: {line}", last.reason),
         _ => last.reason.clone(),
     };
+    if run_without_tests(runs).is_some() {
+        return None;
+    }
     if !has_passed(runs) {
         return Some(finding(FindingKind::TestNotPassed).with_detail(detail));
     }
     last.has_given_up.then(|| finding(FindingKind::TestsShowNoRecovery).with_detail(detail))
+}
+
+/// The last run of a command that has never run a test, although it could.
+fn run_without_tests(runs: &[TestRun]) -> Option<&TestRun> {
+    let mut ended = runs.iter().filter(|run| run.outcome != TestOutcome::Interrupted);
+    let last = ended.clone().next_back()?;
+    ended.all(|run| run.outcome == TestOutcome::NoTests).then_some(last)
 }
 
 /// `test_pay[17]` and `test_pay[18]` are one test, but `test_1` and `test_2` are two.
@@ -383,7 +412,8 @@ mod tests {
             requires_recovery: true,
             shows_logs: true,
         };
-        results.findings().first().map_or("valid".into(), Finding::sentence)
+        let first = results.untested().map(|entry| entry.finding()).chain(results.findings()).next();
+        first.map_or("valid".into(), |finding| finding.sentence())
     }
 
     #[test]
@@ -399,7 +429,7 @@ mod tests {
             ("++----rr+", true, "valid"),
             ("++----rR", true, "the test `t` does not pass again after the faults"),
             ("++iirR", false, "the test `t` does not pass again after the faults"),
-            ("ssssss", false, "the test `t` never passed: why"),
+            ("ssssss", false, "`t` was not tested: why"),
             ("+++ssS", false, "the test `t` has shown nothing since the faults: why"),
             ("  ----rR", true, "the test `t` never passed: why"),
         ] {

@@ -78,8 +78,7 @@ pub(super) const ADVICE: &[Advice] = &[
     },
     Advice {
         kinds: &[TestNotPassed],
-        causes: "The program is not installed where the command runs, it selects no tests, or every run of it met a \
-                 fault.",
+        causes: "The program is not installed where the command runs, or every run of it met a fault.",
         next: "Read the command's output in the run folder, and run the plan once without faults.",
     },
     Advice {
@@ -95,7 +94,7 @@ pub(super) const ADVICE: &[Advice] = &[
     Advice {
         kinds: &[FailedChecks],
         causes: "The script has checks but no threshold, so k6 exits with 0 whatever they find.",
-        next: "If those checks must hold, give the script a threshold on `checks`.",
+        next: "Give the script a threshold on `checks`. If they may fail during a fault, set `may_fail = true`.",
     },
     Advice {
         kinds: &[FailedAssertion],
