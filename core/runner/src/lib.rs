@@ -39,6 +39,7 @@ mod test_commands;
 
 pub use self::plan::{
     AcceptedGaps, AdminStep, FaultPolicy, OnlineCheck, PhaseSettings, RecoverySettings, RunPlan, UNTESTED_FIELD,
+    UNTRANSLATED_FIELD,
 };
 pub use backend::fault_support::{Unsupported, leave_out};
 pub use backend::interface::{

@@ -31,7 +31,7 @@ pub(crate) mod tap;
 pub(crate) mod tasks;
 pub(crate) mod test_commands;
 
-pub use accepted::{AcceptedGaps, UNTESTED_FIELD};
+pub use accepted::{AcceptedGaps, UNTESTED_FIELD, UNTRANSLATED_FIELD};
 pub use admin::AdminStep;
 pub use recovery::RecoverySettings;
 
@@ -121,6 +121,8 @@ pub struct RunPlan {
     pub objectives: Vec<Objective>,
     /// The gaps and losses with which the run may pass.
     pub accepted: AcceptedGaps,
+    /// The assertions that the import of this plan could not translate.
+    pub untranslated_assertions: Vec<String>,
     /// Whether the load ends once one of them can no longer be met.
     pub(crate) stops_early: bool,
     /// The plan's text with its seed, overrides and defaults filled in. Running it repeats the run.

@@ -22,5 +22,6 @@ const ROOT: Section = Section {
         ),
         local_backend::RELAYS,
         runner::UNTESTED_FIELD,
+        runner::UNTRANSLATED_FIELD,
     ],
 };

@@ -1,6 +1,6 @@
 //! The plan being built, and its output: notes first, shared headers once, no credentials.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use crate::ImportedPlan;
@@ -27,6 +27,8 @@ pub(crate) struct Draft {
     pub phases: Settings,
     pub objectives: Settings,
     pub notes: Notes,
+    /// The names of the input's assertions that the plan lacks.
+    pub untranslated_assertions: BTreeSet<String>,
     /// Input positions are HAR entry numbers instead of line numbers.
     pub counts_entries: bool,
     pub credentials: Credentials,
@@ -163,6 +165,12 @@ impl Draft {
         let name = if name.contains(char::is_alphanumeric) { name } else { "imported" };
         let name = name.replace(|c: char| !c.is_alphanumeric() && c != '_', "-");
         Settings::of("name", name).write(&mut writer.out, edit);
+        if !self.untranslated_assertions.is_empty() {
+            writer.out +=
+                "# Write a `check` for each of these, and take it out of this list. Until then no run passes.\n";
+            let names = Value::list(self.untranslated_assertions.iter().cloned());
+            Settings::of("untranslated_assertions", names).write(&mut writer.out, edit);
+        }
         writer.section("system", &Settings::of("endpoints", Value::list([main_origin])));
         writer.section("client", &self.client);
         writer.section("load", &self.load);

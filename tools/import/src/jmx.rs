@@ -441,7 +441,10 @@ impl<'a> Translator<'a> {
                         .notes
                         .info(child.line(), "left out: listeners and other elements without effect on requests");
                 }
-                Role::Unknown => self.draft.notes.not_translated(child.line(), child.label()),
+                Role::Unknown => {
+                    self.draft.notes.not_translated(child.line(), child.label());
+                    self.lose_assertions(child);
+                }
                 Role::Scoped => scope.push(child),
                 _ => ordered.push(child),
             }
@@ -491,6 +494,7 @@ impl<'a> Translator<'a> {
         let (ordered, mut scope) = self.enter(element, outer);
         for child in ordered {
             self.draft.notes.not_translated(child.line(), format!("{} is below a sampler", child.label()));
+            self.lose_assertions(child);
         }
         let built_in =
             ["header", "cookie", "auth", "cache"].map(|it| element.property(&format!("HTTPSampler.{it}_manager")));
@@ -501,7 +505,10 @@ impl<'a> Translator<'a> {
         let parameters = processors.iter().filter(|it| it.kind() == "UserParameters" && !data::is_data(**it));
         parameters.for_each(|it| self.user_parameters(*it));
         let sampler = Sampler { element, scope: &scope };
-        let Some(request) = self.request(&sampler) else { return Vec::from_iter(self.assignments()) };
+        let Some(request) = self.request(&sampler) else {
+            self.lose_assertions(element);
+            return Vec::from_iter(self.assignments());
+        };
         self.group.cookie_managers.push(sampler.cookie_manager());
         self.group.cache_manager = self.group.cache_manager.or(sampler.all("CacheManager").next());
         let mut step = Step { name: element.name().into(), ..Step::from_request(request) };
@@ -525,6 +532,7 @@ impl<'a> Translator<'a> {
             let own = scope[..scope.len() - outer.len()].iter();
             for it in own.filter(|it| response::is_extractor(it.kind()) || response::is_assertion(it.kind())) {
                 self.draft.notes.not_translated(it.line(), format!("{} is below a debug sampler", it.label()));
+                self.lose_assertions(*it);
             }
         } else if element.text("ActionProcessor.action") != "1" {
             self.draft.notes.not_translated(element.line(), format!("{}: it is no pause", element.label()));

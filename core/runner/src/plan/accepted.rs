@@ -11,6 +11,14 @@ pub const UNTESTED_FIELD: Field = field(
     "the kinds and names of [what may stay untested](reports.md#what-was-not-tested) in a pass",
 );
 
+/// The setting `untranslated_assertions` at the top of a plan.
+pub const UNTRANSLATED_FIELD: Field = field(
+    "untranslated_assertions",
+    "list of texts",
+    "none",
+    "the assertions that [an import](import.md#assertions-that-are-not-translated) could not translate; each is listed as not tested",
+);
+
 /// The gaps and losses with which a run may pass.
 #[derive(Clone, Debug, Default)]
 pub struct AcceptedGaps {

@@ -474,6 +474,7 @@ impl PlanSections {
             check,
             objectives: checks.objectives,
             accepted: checks.accepted,
+            untranslated_assertions: checks.untranslated_assertions,
             stops_early: checks.stops_early,
             effective: String::new(),
             settings: EffectivePlan::default(),
@@ -615,6 +616,7 @@ struct CheckSections {
     online: OnlineCheck,
     objectives: Vec<Objective>,
     accepted: AcceptedGaps,
+    untranslated_assertions: Vec<String>,
     stops_early: bool,
     oracles: OracleSettings,
     shows_logs: bool,
@@ -637,6 +639,7 @@ impl CheckSections {
                 Vec::new()
             },
             accepted: AcceptedGaps::from_plan(root, losses),
+            untranslated_assertions: root.unexpanded().get("untranslated_assertions").unwrap_or_default(),
             stops_early: root.table("objectives").and_then(|table| table.get("stop_early")).unwrap_or(false),
             oracles: oracles::read(&root.section("check"), system, backend),
             shows_logs: root.table("report").and_then(|report| report.get("logs")).unwrap_or(true),

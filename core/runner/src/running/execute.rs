@@ -130,6 +130,10 @@ pub(crate) fn run_backend<'a>(
     if let Some(snapshot) = &own_snapshot {
         journal.note(format!("the nodes start from the snapshot `{}`", short_path(snapshot)))?;
     }
+    for name in &plan.untranslated_assertions {
+        let reason = "the import could not translate it; write a `check`, and take it out of `untranslated_assertions`";
+        journal.untested(report::Untested::new(report::UntestedKind::UntranslatedAssertion, name, reason))?;
+    }
     plan.folder = Some(journal.folder().clone());
     log::debug!("the run `{}` begins on the testbed `{}`", journal.folder().id(), plan.testbed);
     let _lock = crate::test_commands::lock_shared_files(&plan, stop, |event| journal.emit(event))?;

@@ -88,6 +88,20 @@ fn a_jmeter_plan_sends_its_requests_and_its_results_are_jtl() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
+fn an_assertion_that_is_not_translated_prevents_a_pass_until_it_is_accepted() {
+    let (bench, (port, _requests)) = (Bench::new(), serve());
+    let script = r#"<JSR223Assertion testname="paid"/><hashTree/><HTTPSamplerProxy"#;
+    bench.write("shop.jmx", &sample("shop.jmx").replacen("<HTTPSamplerProxy", script, 1));
+    bench.write("items.csv", &sample("items.csv"));
+    bench.assize(&["import", "shop.jmx", "-J", &format!("port={port}")]).expect(0);
+    // The server does not know every item.
+    let arguments = ["run", "shop.toml", "--set", "system.settle=0s", "--set", "objectives.error_share=50%"];
+    run(&bench, &arguments).expect(2).says(&["`JSR223Assertion paid` was not tested"]);
+    run(&bench, &[&arguments[..], &["--set", "untested=['untranslated-assertion']"]].concat()).expect(0);
+}
+
+#[test]
 fn the_lines_of_a_data_file_may_end_in_carriage_returns() {
     let bench = Bench::new();
     bench.write("shop.jmx", &sample("shop.jmx"));

@@ -5,6 +5,7 @@ use regex_lite::Regex;
 use super::Translator;
 use super::element::Element;
 use super::variables::Variable;
+use crate::notes::printable;
 use crate::request::{fixed_text, literal};
 use crate::toml::{Settings, Value};
 
@@ -160,7 +161,17 @@ impl Translator<'_> {
         };
         if let Err(reason) = result {
             self.draft.notes.not_translated(element.line(), format!("{}: {reason}", element.label()));
+            self.lose_assertions(element);
         }
+    }
+
+    /// Records the assertions at and below an element that the plan lacks, so that its runs do not pass without them.
+    pub(super) fn lose_assertions(&mut self, element: Element<'_>) {
+        let all = std::iter::once(element).chain(element.descendants());
+        let assertions = all.filter(|it| it.kind().ends_with("Assertion"));
+        // The name stands in backticks in reports, and braces would make it a template.
+        let name = |it: Element<'_>| printable(&it.label()).replace(['`', '{', '}'], "");
+        self.draft.untranslated_assertions.extend(assertions.map(name));
     }
 
     pub(super) fn differs(&mut self, element: Element<'_>, difference: &str) {

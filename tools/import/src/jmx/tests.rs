@@ -679,3 +679,17 @@ fn basic_auth_has_its_domain_and_variables_may_be_numbered_from_zero() {
         element("HTTPSamplerProxy", &[("HTTPSampler.domain", "shop.test"), ("HTTPSampler.path", "/${area}/a")], ""),
     ]));
 }
+
+#[test]
+fn the_plan_names_each_assertion_that_it_lacks() {
+    let assertion = |kind, properties| element(kind, properties, "");
+    let of_request = assertion("JSR223Assertion", &[])
+        + &assertion("SizeAssertion", &[])
+        + &assertion("DurationAssertion", &[("DurationAssertion.duration", "5")]);
+    let of_query = element("JDBCSampler", &[], &assertion("ResponseAssertion", &[]));
+    let test_plan = element("TestPlan", &[], &group(&[], &(sampler("/", &of_request) + &of_query)));
+    let text = format!("<jmeterTestPlan><hashTree>{test_plan}</hashTree></jmeterTestPlan>");
+    let plan = import("t", &text, &ImportOptions::default(), &|_| None).expect("a plan").text;
+    let line = r#"untranslated_assertions = ["JSR223Assertion", "ResponseAssertion", "SizeAssertion"]"#;
+    assert!(plan.contains(line), "{plan}");
+}
