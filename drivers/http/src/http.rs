@@ -17,7 +17,7 @@ mod coding;
 mod head;
 
 pub use body::BodyReader;
-pub(crate) use coding::Coding;
+pub(crate) use coding::{Coding, Codings};
 pub use head::ResponseHead;
 pub(crate) use head::{Framing, headers, put_header_lines};
 
@@ -119,7 +119,7 @@ pub fn read_final_response(bytes: &[u8], context: ResponseContext) -> Result<Opt
     }
     let mut body = Vec::with_capacity(length);
     head.body().read(rest, |data| body.extend_from_slice(data))?;
-    let response = Response { status: head.status, body: head.coding.decode(body)?, close: head.close };
+    let response = Response { status: head.status, body: head.codings.decode(body)?, close: head.close };
     Ok(Some((response, head.length + length)))
 }
 
@@ -160,7 +160,7 @@ impl Download {
 
     /// Like `read`, but passes the data on instead of keeping it.
     pub(crate) fn pass(&mut self, bytes: &[u8], take: impl FnMut(&[u8])) -> Result<usize, String> {
-        if self.head.coding != Coding::Identity {
+        if self.head.codings.is_compressed() {
             return Err(COMPRESSED_STREAM.into());
         }
         self.reader.read(bytes, take)
@@ -173,7 +173,7 @@ impl Download {
 
     /// Returns the response and the full length of its body.
     pub(crate) fn finish(self) -> (Response, u64) {
-        let body = self.head.coding.decode_beginning(self.kept, self.limit);
+        let body = self.head.codings.decode_beginning(self.kept, self.limit);
         (Response { status: self.head.status, body, close: self.head.close }, self.reader.min_length())
     }
 }

@@ -107,7 +107,7 @@ fn is_asset(content_type: &str, body: &[u8]) -> bool {
 
 fn decompressed(message: &TappedMessage) -> Option<Vec<u8>> {
     // The message's own head would not do: its chunks are already joined.
-    let coding = message.header("content-encoding").unwrap_or("identity");
+    let coding = Vec::from_iter(message.header_values("content-encoding")).join(", ");
     let head = format!("HTTP/1.0 200 OK\r\nContent-Encoding: {coding}\r\n\r\n");
     let bytes = [head.as_bytes(), &message.body].concat();
     let (response, _) = read_final_response(&bytes, ResponseContext { head: false, ended: true }).ok()??;

@@ -6,7 +6,51 @@ use flate2::bufread::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
 
 use super::MAX_BODY;
 
-/// How a body is compressed.
+/// Proxies do compress a body again. A longer chain is a mistake, and would multiply the work.
+const MAX_CODINGS: usize = 5;
+
+/// The codings of a body, in the order in which they were applied.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Codings(Vec<Coding>);
+
+impl Codings {
+    /// From the values of all `Content-Encoding` headers.
+    pub(crate) fn from_headers<'h>(values: impl Iterator<Item = &'h [u8]>) -> Codings {
+        let mut codings = Codings::default();
+        values.for_each(|value| codings.add(value));
+        codings
+    }
+
+    /// Adds the list in one header.
+    pub(crate) fn add(&mut self, value: &[u8]) {
+        let codings = value.split(|byte| *byte == b',').map(|name| Coding::from_name(name.trim_ascii()));
+        self.0.extend(codings.filter(|coding| *coding != Coding::Identity));
+    }
+
+    pub(crate) fn is_compressed(&self) -> bool {
+        !self.0.is_empty()
+    }
+
+    /// The decompressed body.
+    pub(crate) fn decode(&self, body: Vec<u8>) -> Result<Vec<u8>, String> {
+        if self.0.len() > MAX_CODINGS {
+            return Err(format!("the body is compressed more than {MAX_CODINGS} times"));
+        }
+        self.0.iter().rev().try_fold(body, |body, coding| coding.decode(body))
+    }
+
+    /// Decompresses as much of a truncated body as possible, up to `limit` bytes.
+    pub(crate) fn decode_beginning(&self, beginning: Vec<u8>, limit: usize) -> Vec<u8> {
+        let Some((first, later)) = self.0.split_first() else { return beginning };
+        if self.0.len() > MAX_CODINGS {
+            return Vec::new();
+        }
+        let inner = later.iter().rev().fold(beginning, |bytes, coding| coding.decode_beginning(&bytes, MAX_BODY));
+        first.decode_beginning(&inner, limit)
+    }
+}
+
+/// One way to compress a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Coding {
     Identity,
@@ -37,13 +81,9 @@ impl Coding {
         }
     }
 
-    /// Decompresses as much of a truncated body as possible, up to `limit` bytes.
-    pub(crate) fn decode_beginning(self, beginning: Vec<u8>, limit: usize) -> Vec<u8> {
-        if self == Coding::Identity || beginning.is_empty() {
-            return beginning;
-        }
+    fn decode_beginning(self, beginning: &[u8], limit: usize) -> Vec<u8> {
         let mut plain = Vec::new();
-        let _ = self.read(&beginning, limit, &mut plain);
+        let _ = self.read(beginning, limit, &mut plain);
         plain
     }
 

@@ -5,7 +5,7 @@ use std::mem::MaybeUninit;
 
 use httparse::{Header, ParserConfig, Status};
 
-use super::coding::Coding;
+use super::coding::Codings;
 use super::{BodyReader, MAX_HEAD};
 
 /// The head of a final response.
@@ -20,7 +20,7 @@ pub struct ResponseHead {
     pub length: usize,
     /// The connection cannot be used after this response.
     pub close: bool,
-    pub(super) coding: Coding,
+    pub(super) codings: Codings,
     body: BodyReader,
 }
 
@@ -48,12 +48,12 @@ impl ResponseHead {
     }
 
     fn new(status: u16, fields: Framing, start: usize, length: usize, to_head: bool) -> ResponseHead {
-        let Framing { body, close, coding } = fields;
+        let Framing { body, close, codings } = fields;
         let has_body = !to_head && !matches!(status, 204 | 304);
         // If the end of this response is ambiguous, the connection cannot be reused.
         let misframed = body.as_ref().map_or(has_body, |body| status == 204 && !body.is_complete(false));
         let body = if has_body { body.unwrap_or(BodyReader::until_close()) } else { BodyReader::with_length(0) };
-        ResponseHead { status, start, length, close: close || misframed, coding, body }
+        ResponseHead { status, start, length, close: close || misframed, codings, body }
     }
 
     /// A reader for the bytes behind the head.
@@ -107,21 +107,21 @@ pub(crate) struct Framing {
     /// `None` if no header determines where the body ends.
     pub body: Option<BodyReader>,
     pub close: bool,
-    coding: Coding,
+    codings: Codings,
 }
 
 impl Framing {
     /// `persistent`: whether this HTTP version keeps connections open by default.
     pub(crate) fn read(headers: &[Header<'_>], persistent: bool) -> Result<Framing, String> {
         let (mut length, mut transfer, mut close, mut keep_alive) = (None, None, false, false);
-        let mut coding = Coding::Identity;
+        let mut codings = Codings::default();
         for Header { name, value } in headers {
             if name.eq_ignore_ascii_case("content-length") {
                 length = Some(content_length(value, length)?);
             } else if name.eq_ignore_ascii_case("transfer-encoding") {
                 transfer = tokens(value).next_back();
             } else if name.eq_ignore_ascii_case("content-encoding") {
-                coding = Coding::from_name(value.trim_ascii());
+                codings.add(value);
             } else if name.eq_ignore_ascii_case("connection") {
                 close |= tokens(value).any(|option| option.eq_ignore_ascii_case(b"close"));
                 keep_alive |= tokens(value).any(|option| option.eq_ignore_ascii_case(b"keep-alive"));
@@ -136,7 +136,7 @@ impl Framing {
         // HTTP/1.0 knows no codings, so a connection that used one is not used again (RFC 9112
         // §6.1).
         let close = close || !(persistent || keep_alive) || (!persistent && transfer.is_some());
-        Ok(Framing { body, close, coding })
+        Ok(Framing { body, close, codings })
     }
 }
 

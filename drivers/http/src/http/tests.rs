@@ -150,6 +150,8 @@ fn compressed_bodies_are_decoded() {
         ("br", b"\x8b\0\x80ok\x03"),
         ("zstd", b"\x28\xb5\x2f\xfd\x20\x02\x11\0\0ok"),
         ("utf-8", b"ok"),
+        ("deflate, br", b"\x8b\x01\x80\xcb\xcf\x06\0\x03"),
+        ("deflate\r\nContent-Encoding: identity, zstd", b"\x28\xb5\x2f\xfd\x20\x04\x21\0\0\xcb\xcf\x06\0"),
     ] {
         assert_eq!(answer(coding, body), Ok(b"ok".to_vec()), "{coding}");
     }

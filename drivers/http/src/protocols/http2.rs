@@ -19,7 +19,7 @@ use super::reflection::Reflection;
 use super::request::RequestText;
 use super::stream::{Stream, StreamError, StreamResponse, request_head};
 use super::{Protocol, ProtocolSettings, Replies, Reply, grpc, schema};
-use crate::http::{COMPRESSED_STREAM, Coding};
+use crate::http::COMPRESSED_STREAM;
 
 /// A request is given up after this many refusals, or connections that answered nothing.
 const MAX_ATTEMPTS: u8 = 3;
@@ -299,7 +299,7 @@ impl OpenCall {
             Some(method) => {
                 grpc::take_messages(response, method, text_bytes)?.into_iter().map(Reply::Message).for_each(push)
             }
-            None if Coding::from_name(response.header("content-encoding").unwrap_or_default()) != Coding::Identity => {
+            None if response.codings().is_compressed() => {
                 return Err(COMPRESSED_STREAM.into());
             }
             None if response.body.is_empty() => {}

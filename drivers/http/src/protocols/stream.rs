@@ -13,7 +13,7 @@ use history::ErrorKind;
 use super::pipe::context;
 use super::request::RequestText;
 use super::{Protocol, Reply};
-use crate::http::{Coding, MAX_BODY, Response};
+use crate::http::{Codings, MAX_BODY, Response};
 
 /// HTTP/2 forbids these (RFC 9113 §8.2.2), or has a pseudo-header for them.
 const CONNECTION_HEADERS: [&str; 7] =
@@ -148,13 +148,17 @@ impl StreamResponse {
         self.headers.get(name).map(HeaderValue::as_bytes)
     }
 
+    pub(crate) fn codings(&self) -> Codings {
+        Codings::from_headers(self.headers.get_all(CONTENT_ENCODING).iter().map(HeaderValue::as_bytes))
+    }
+
     /// The reply to an HTTP request, with its body decompressed.
     pub fn into_http_reply(mut self, limit: Option<usize>) -> Reply {
-        let coding = Coding::from_name(self.headers.get(CONTENT_ENCODING).map_or(b"", HeaderValue::as_bytes));
+        let codings = self.codings();
         let body = std::mem::take(&mut self.body);
         let body = match limit {
-            Some(limit) => Ok(coding.decode_beginning(body, limit)),
-            None => coding.decode(body),
+            Some(limit) => Ok(codings.decode_beginning(body, limit)),
+            None => codings.decode(body),
         };
         self.reply(body.map(|body| (self.status, body)), limit)
     }
