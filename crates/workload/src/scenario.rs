@@ -22,6 +22,7 @@ use plan::Table;
 use crate::Workload;
 
 mod body;
+mod cells;
 mod check;
 mod condition;
 mod data;

@@ -77,3 +77,14 @@ fn chinese_names_reach_the_server_and_the_run_folder() {
     bench.assize(&["run", "plan.toml"]).expect(0);
     assert!(bench.path("runs/latest").read_link().unwrap().to_string_lossy().ends_with("-注册-1"));
 }
+
+#[test]
+fn a_cell_that_only_looks_like_a_number_is_refused_in_json() {
+    testkit::require!(virtual time);
+    let bench = coupon_bench(
+        "workload.data.items = { file = 'items.csv', share = true }\n\
+         workload.scenario = [{ step = [{ request = 'POST /', body = '{\"price\": {items.price}}' }] }]",
+    );
+    bench.write("items.csv", "name;price\ntea;5\nrice;19,99\n");
+    bench.assize(&["run", "plan.toml"]).refuses(65, &["line 3: `price` has a decimal comma"]);
+}

@@ -6,11 +6,12 @@ use std::collections::{BTreeMap, VecDeque};
 use base::{Seed, mix};
 use history::Datum;
 use plan::Table;
-use plan::escape::{Escape, is_json_literal};
+use plan::escape::Escape;
 
 use self::RowOrder::{InOrder, InTurn, PerUser, Random};
+use super::cells::{cell_value, first_odd_number};
 use super::reference::DATA;
-use super::template::{PlaceholderStyle, plain_text, typed};
+use super::template::{PlaceholderStyle, plain_text};
 use crate::spreadsheet::{self, HeaderRule};
 
 /// A data set: the rows of one file that the plan names.
@@ -27,6 +28,8 @@ pub(super) struct DataFile {
     pub origins: Vec<String>,
     /// For each column that a JSON object lacks, the first such row.
     gaps: BTreeMap<String, usize>,
+    /// Whether the file itself says which values are strings.
+    is_json: bool,
     /// The columns that the plan marks as secret.
     pub secret: Vec<String>,
     /// Whether several users may have one row at the same time.
@@ -93,9 +96,6 @@ impl DataFile {
         let location = |row: usize| format!("`{}`, {}", self.file, self.origins[row]);
         let find_row =
             |predicate: &dyn Fn(&str) -> bool| self.rows.iter().position(|row| predicate(&plain_text(&row[position])));
-        // `1,5` and `2 kg` may be meant as numbers.
-        let is_odd_number =
-            |cell: &str| !is_json_literal(cell) && spreadsheet::is_figure(cell) && !cell.starts_with(['[', '{']);
         if let Some(row) = self.gaps.get(column) {
             let help = format!("add it, or write `\"{column}\": null` if there is no value");
             table.error(key, format!("{} has no `{column}`", location(*row)), help);
@@ -107,11 +107,13 @@ impl DataFile {
                 }
                 _ => table.warning(key, message, "delete the row if it is no data"),
             }
-        } else if let Some(row) =
-            find_row(&is_odd_number).filter(|_| style == PlaceholderStyle::Escaped(Escape::JsonValue))
+        }
+        if style == PlaceholderStyle::Escaped(Escape::JsonValue)
+            && !self.is_json
+            && let Some((row, why)) = first_odd_number(self.rows.iter().map(|row| &row[position]))
         {
-            let message = format!("{}: `{column}` is no plain number, so it is sent as a string", location(row));
-            table.warning(key, message, "write numbers like `1234.5`, or put the placeholder in quotes");
+            let message = format!("{}: `{column}` {why}, so it cannot be sent as a number", location(row));
+            table.error(key, message, "write numbers like `1234.5`, or put the placeholder in quotes to send a string");
         }
     }
 }
@@ -160,7 +162,7 @@ impl CsvLayout {
             let (has, names) = (cells.len(), self.columns.len());
             let too_few = || format!("line {line}: {has} cells for {names} `columns`; set `separator`?");
             let cells = cells.get(..names).ok_or_else(too_few)?;
-            data.rows.push(cells.iter().map(|cell| typed(cell)).collect());
+            data.rows.push(cells.iter().map(|cell| cell_value(cell)).collect());
             data.origins.push(format!("line {line}"));
         }
         if data.rows.is_empty() { Err("it holds no rows".to_string()) } else { Ok(data) }
@@ -196,7 +198,7 @@ fn parse_csv(text: &str, used: &[&str]) -> Result<(DataFile, Vec<String>), Strin
             return Err(format!("line {line}: {has} cells for {names} columns; put a cell with a separator in quotes"));
         }
         cells.resize(columns.len(), String::new());
-        data.rows.push(cells.iter().map(|cell| typed(cell)).collect());
+        data.rows.push(cells.iter().map(|cell| cell_value(cell)).collect());
         data.origins.push(format!("line {line}"));
     }
     Ok((DataFile { columns: Some(columns), ..data }, sheet.skipped))
@@ -220,7 +222,7 @@ fn parse_json(text: &str) -> Result<DataFile, String> {
         let new = object.pairs().iter().map(|(key, _)| plain_text(key)).filter(|name| !columns.contains(name));
         columns.extend(new.collect::<Vec<_>>());
     }
-    let mut data = DataFile::default();
+    let mut data = DataFile { is_json: true, ..DataFile::default() };
     for (row, (origin, object)) in objects.into_iter().enumerate() {
         let mut cell = |column: &String| {
             let found = object.pairs().iter().find(|(key, _)| plain_text(key) == *column);
