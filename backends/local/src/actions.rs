@@ -1,10 +1,12 @@
 //! The mechanism of `action`. Each target has a thread, so that the fault scheduler does not wait.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use base::NodeId;
-use runner::{FaultEvidence, FaultMechanism, HealResult, ResolvedFault};
+use base::{NodeId, Time};
+use runner::{Cluster as _, FaultEvidence, FaultMechanism, HealResult, ResolvedFault};
+use sut::NodeCall;
 
 use crate::cluster::LocalCluster;
 
@@ -18,31 +20,50 @@ struct RunningAction {
     /// Whether it was sent to a node that was running.
     has_reached_node: bool,
     thread: JoinHandle<FaultEvidence>,
+    /// It may go on until then even if its fault is over.
+    deadline: Time,
+    /// The thread stops its call when this is dropped.
+    _keeps_running: Arc<()>,
 }
 
 impl FaultMechanism<LocalCluster<'_>> for Actions {
     fn inject(&mut self, cluster: &mut LocalCluster<'_>, fault: &ResolvedFault) -> Option<Vec<FaultEvidence>> {
         let name = fault.operator_action(cluster.system)?;
+        let deadline = cluster.now() + NodeCall::TIMEOUT;
         let start = |node| {
             let call = cluster.system.action(&name, node, cluster.deployed.site());
             let (clients, own_name) = (cluster.deployed.clients(), name.clone());
             let has_reached_node = cluster.deployed.is_running(node);
+            let keeps_running = Arc::new(());
+            let owner = Arc::downgrade(&keeps_running);
             let thread = base::thread::spawn(move || {
                 let entered = clients.enter().map_err(|error| error.to_string());
-                FaultEvidence::action(node, &own_name, entered.and(call).and_then(|call| call.run(&mut || false)))
+                let run = |call: NodeCall| call.run_within(NodeCall::NO_TIMEOUT, &mut || owner.strong_count() == 0);
+                FaultEvidence::action(node, &own_name, entered.and(call).and_then(run))
             });
-            RunningAction { node, name: name.clone(), has_reached_node, thread }
+            RunningAction {
+                node,
+                name: name.clone(),
+                has_reached_node,
+                thread,
+                deadline,
+                _keeps_running: keeps_running,
+            }
         };
         self.0.insert(fault.id, fault.named().into_iter().map(start).collect());
         Some(Vec::new())
     }
 
-    /// An action of several steps must not be cut short.
+    /// A short fault waits for its action, which may have several steps.
     fn heal(&mut self, cluster: &mut LocalCluster<'_>, fault: &ResolvedFault) -> HealResult {
-        if !self.0.get(&fault.id).into_iter().flatten().all(|action| action.thread.is_finished()) {
+        let may_go_on = |action: &RunningAction| !action.thread.is_finished() && cluster.now() < action.deadline;
+        if self.0.get(&fault.id).into_iter().flatten().any(may_go_on) {
             return Ok(None);
         }
-        let join = |RunningAction { node, name, has_reached_node, thread }| {
+        let join = |RunningAction { node, name, has_reached_node, thread, .. }| {
+            if !thread.is_finished() {
+                return FaultEvidence::cut_off_action(node, &name);
+            }
             let evidence = thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
             let has_ended = !cluster.deployed.is_running(node) && cluster.deployed.unexpected_exit(node).is_some();
             if has_reached_node && has_ended && !evidence.holds {

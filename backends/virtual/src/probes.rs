@@ -166,7 +166,8 @@ impl PendingPart {
 
 /// A [`NodeCall`] that has no result yet. Dropping it ends it.
 pub(crate) enum PendingCall {
-    Request(Box<PendingProbe<NodeCall>>),
+    /// With the limit of each further step.
+    Request(Box<PendingProbe<NodeCall>>, Duration),
     Command(Box<PipedCommand>),
     Done(Result<String, String>),
 }
@@ -181,9 +182,17 @@ pub(crate) struct PipedCommand {
 
 impl PendingCall {
     pub(crate) fn new(cluster: &VirtualCluster<'_>, call: NodeCall) -> PendingCall {
+        PendingCall::within(cluster, call, NodeCall::TIMEOUT)
+    }
+
+    /// Starts a call in which each command or request may take as long as `limit`.
+    pub(crate) fn within(cluster: &VirtualCluster<'_>, call: NodeCall, limit: Duration) -> PendingCall {
         match call {
-            NodeCall::Request(probe) => PendingCall::Request(Box::new(PendingProbe::new(probe, &cluster.shared))),
-            NodeCall::Command(line) => match PipedCommand::start(cluster, &line) {
+            NodeCall::Request(mut probe) => {
+                probe.limit = limit;
+                PendingCall::Request(Box::new(PendingProbe::new(probe, &cluster.shared)), limit)
+            }
+            NodeCall::Command(line) => match PipedCommand::start(cluster, &line, limit) {
                 Ok(command) => PendingCall::Command(Box::new(command)),
                 Err(error) => PendingCall::Done(Err(tracer::setup_hint(&error))),
             },
@@ -195,9 +204,11 @@ impl PendingCall {
     /// The result; `None` while it is pending.
     pub(crate) fn poll(&mut self, cluster: &VirtualCluster<'_>) -> Option<Result<String, String>> {
         match self {
-            PendingCall::Request(probe) => {
-                *self =
-                    probe.poll()?.map_or_else(|why| PendingCall::Done(Err(why)), |it| PendingCall::new(cluster, it));
+            PendingCall::Request(probe, limit) => {
+                *self = match probe.poll()? {
+                    Ok(next) => PendingCall::within(cluster, next, *limit),
+                    Err(why) => PendingCall::Done(Err(why)),
+                };
                 self.poll(cluster)
             }
             PendingCall::Command(command) => command.poll(cluster),
@@ -207,12 +218,12 @@ impl PendingCall {
 }
 
 impl PipedCommand {
-    fn start(cluster: &VirtualCluster<'_>, line: &str) -> std::io::Result<PipedCommand> {
+    fn start(cluster: &VirtualCluster<'_>, line: &str, limit: Duration) -> std::io::Result<PipedCommand> {
         // The pipe is its standard input too.
         let arguments = vec!["-c".into(), format!("exec </dev/null; {line}")];
         let program = cluster.helper_program("/bin/sh".into(), arguments, "calls.log");
-        let (log_start, deadline) =
-            (program.log.metadata().map_or(0, |log| log.len()), cluster.now() + NodeCall::TIMEOUT);
+        let log_start = program.log.metadata().map_or(0, |log| log.len());
+        let deadline = cluster.now() + limit;
         let world = &mut cluster.shared.borrow_mut().world;
         let (running, id) = world.start_piped(world.client_node(), &program)?;
         let part = PendingPart::Command { program, running, log_start, deadline };

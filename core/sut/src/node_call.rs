@@ -22,8 +22,11 @@ pub enum NodeCall {
 }
 
 impl NodeCall {
-    /// How long a command or a request may take.
+    /// How long a command or a request may take. An operator's action may go on while its fault lasts.
     pub const TIMEOUT: Duration = Duration::from_secs(20);
+
+    /// The limit for a call that its caller ends, such as an operator's action.
+    pub const NO_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
 
     /// The limit of a command's output.
     pub const MAX_OUTPUT_BYTES: usize = 64 << 20;
@@ -45,9 +48,25 @@ impl NodeCall {
     /// # Errors
     /// Why it failed.
     pub fn run(self, must_stop: &mut dyn FnMut() -> bool) -> Result<String, String> {
+        self.run_within(NodeCall::TIMEOUT, must_stop)
+    }
+
+    /// Like [`run`](NodeCall::run), with another limit for each command or request.
+    ///
+    /// # Errors
+    /// Why it failed.
+    pub fn run_within(self, limit: Duration, must_stop: &mut dyn FnMut() -> bool) -> Result<String, String> {
         match self {
-            NodeCall::Command(line) => run_command(line, must_stop).unwrap_or_else(|error| Err(error.to_string())),
-            NodeCall::Request(probe) => probe.send().map_err(|error| error.to_string())?.run(must_stop),
+            NodeCall::Command(line) => {
+                run_command(line, limit, must_stop).unwrap_or_else(|error| Err(error.to_string()))
+            }
+            NodeCall::Request(probe) => {
+                let next = probe.send_to(probe.address, &probe.request, limit).map_err(|error| error.to_string())?;
+                if !matches!(next, NodeCall::Done(_)) && must_stop() {
+                    return Err("it was stopped".into());
+                }
+                next.run_within(limit, must_stop)
+            }
             NodeCall::Done(text) => Ok(text),
         }
     }
@@ -62,13 +81,17 @@ fn with_escaped_bytes(bytes: &[u8]) -> String {
     text
 }
 
-fn run_command(line: String, must_stop: &mut dyn FnMut() -> bool) -> std::io::Result<Result<String, String>> {
+fn run_command(
+    line: String,
+    limit: Duration,
+    must_stop: &mut dyn FnMut() -> bool,
+) -> std::io::Result<Result<String, String>> {
     let output = File::from(memfd_create("output", MemfdFlags::CLOEXEC)?);
     let copy = std::cell::Cell::new(Some(output.try_clone()?));
     let is_too_long = || output.metadata().is_ok_and(|file| file.len() > NodeCall::MAX_OUTPUT_BYTES as u64);
     let exit = run_shell(
         &line,
-        NodeCall::TIMEOUT,
+        limit,
         &|shell| copy.take().into_iter().fold(shell, std::process::Command::stdout),
         &mut || must_stop() || is_too_long(),
     )?;

@@ -1,7 +1,8 @@
 //! The mechanism of `action`: sends an operator's command or request to a node.
 
-use base::NodeId;
-use runner::{FaultEvidence, FaultMechanism, HealResult, ResolvedFault};
+use base::{NodeId, Time};
+use runner::{Cluster as _, FaultEvidence, FaultMechanism, HealResult, ResolvedFault};
+use sut::NodeCall;
 
 use super::VirtualCluster;
 use crate::probes::PendingCall;
@@ -17,30 +18,44 @@ pub(super) struct RunningAction {
     state: Result<PendingCall, FaultEvidence>,
     /// Whether it was sent to a node that was running.
     has_reached_node: bool,
+    /// It may go on until then even if its fault is over.
+    deadline: Time,
 }
 
 impl FaultMechanism<VirtualCluster<'_>> for Actions {
     fn inject(&mut self, cluster: &mut VirtualCluster<'_>, fault: &ResolvedFault) -> Option<Vec<FaultEvidence>> {
         let name = fault.operator_action(cluster.system)?;
+        let deadline = cluster.now() + NodeCall::TIMEOUT;
         for node in fault.named() {
             let state = match cluster.system.action(&name, node, cluster.site) {
                 _ if cluster.leaders.is_down(node) => Err("it is down".into()),
-                call => call.map(|call| PendingCall::new(cluster, call)),
+                call => call.map(|call| PendingCall::within(cluster, call, NodeCall::NO_TIMEOUT)),
             };
             let state = state.map_err(|why| FaultEvidence::action(node, &name, Err(why)));
             let has_reached_node = state.is_ok() && cluster.exit(node).is_none();
-            cluster.actions.push(RunningAction { fault: fault.id, node, name: name.clone(), state, has_reached_node });
+            cluster.actions.push(RunningAction {
+                fault: fault.id,
+                node,
+                name: name.clone(),
+                state,
+                has_reached_node,
+                deadline,
+            });
         }
         Some(Vec::new())
     }
 
-    /// An action of several steps must not be cut short.
+    /// A short fault waits for its action, which may have several steps.
     fn heal(&mut self, cluster: &mut VirtualCluster<'_>, fault: &ResolvedFault) -> HealResult {
-        if cluster.actions.iter().any(|action| action.fault == fault.id && action.state.is_ok()) {
+        let may_go_on = |action: &RunningAction| action.state.is_ok() && cluster.now() < action.deadline;
+        if cluster.actions.iter().any(|action| action.fault == fault.id && may_go_on(action)) {
             return Ok(None);
         }
         let ended = cluster.actions.extract_if(.., |action| action.fault == fault.id);
-        Ok(Some(ended.filter_map(|action| action.state.err()).collect()))
+        let evidence = |RunningAction { node, name, state, .. }| {
+            state.err().unwrap_or_else(|| FaultEvidence::cut_off_action(node, &name))
+        };
+        Ok(Some(ended.map(evidence).collect()))
     }
 }
 

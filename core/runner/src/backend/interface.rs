@@ -69,12 +69,14 @@ pub struct FaultEvidence {
     pub text: String,
     /// Whether it confirms the action.
     pub holds: bool,
+    /// Whether the run has ended an operator's action before that was done.
+    pub is_cut_off: bool,
 }
 
 impl FaultEvidence {
     /// An observation, and whether it confirms the action.
     pub fn new(holds: bool, text: impl Into<String>) -> FaultEvidence {
-        FaultEvidence { text: text.into(), holds }
+        FaultEvidence { text: text.into(), holds, is_cut_off: false }
     }
 
     /// The evidence of a SIGTERM to this many processes of a node.
@@ -95,6 +97,12 @@ impl FaultEvidence {
             Ok(_) => FaultEvidence::new(true, format!("{node} has carried out `{name}`")),
             Err(why) => FaultEvidence::new(false, format!("`{name}` failed on {node}: {}", error_excerpt(&why))),
         }
+    }
+
+    /// The evidence of an action that was still going on when its fault ended.
+    pub fn cut_off_action(node: NodeId, name: &str) -> FaultEvidence {
+        let text = format!("`{name}` was cut off on {node}, because it took longer than its fault; raise `lasts`");
+        FaultEvidence { text, holds: false, is_cut_off: true }
     }
 
     /// The evidence of an action that has failed because its node has ended. That is an effect.

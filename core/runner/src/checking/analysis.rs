@@ -740,7 +740,7 @@ fn drop_untested_faults(results: &mut RunResults, untested: &[u32]) {
 fn was_idle(fault: &FaultRecord) -> bool {
     let kind = fault::FAULTS.iter().find(|kind| kind.name == fault.kind);
     let spares_processes = kind.is_some_and(|kind| !kind.needs.contains(&fault::Requirement::ProcessControl));
-    !fault.proven && (fault.nodes.is_empty() || spares_processes)
+    !fault.proven && !fault.is_cut_off && (fault.nodes.is_empty() || spares_processes)
 }
 
 fn message((message, text): (MessageRecord, String)) -> report::Message {

@@ -113,6 +113,12 @@ impl EvidenceSource<'_> {
         self.faults.iter().map(|fault| Time(fault.start_ns)).min().unwrap_or(Time::MAX)
     }
 
+    /// Why the system is not to blame if it stays broken: the run has left an operator's action half done.
+    fn unfinished_action(&self) -> Option<String> {
+        let fault = self.faults.iter().find(|fault| fault.is_cut_off)?;
+        Some(format!("the action of fault #{} was cut off before it was done", fault.id))
+    }
+
     fn credential(&self) -> Option<FixedCredential<'_>> {
         FixedCredential::find(self.plan, self.faults, self.history)
     }

@@ -652,6 +652,7 @@ impl FaultScheduler {
         if packet_rules(actions).next().is_some() {
             observed.extend(packet_evidence(actions, &packets_before, &cluster.packet_traffic()));
         }
+        record.is_cut_off = observed.iter().any(|evidence| evidence.is_cut_off);
         record.proven = confirmed && observed.iter().all(|evidence| evidence.holds);
         if links(actions).next().is_some() {
             let affected = affected_links(actions, &before, &cluster.traffic());

@@ -104,6 +104,9 @@ pub struct FaultRecord {
     pub evidence: Vec<String>,
     /// Whether the evidence proves that it took effect.
     pub proven: bool,
+    /// Whether it is an operator's action that the run has ended early. The system may lack a member since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_cut_off: bool,
 }
 
 impl FaultRecord {

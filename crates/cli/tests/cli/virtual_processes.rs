@@ -74,3 +74,17 @@ fn settings_without_their_usual_effect_get_a_warning() {
     assert!(text.contains("`PATH` comes before `system.path`"), "{text}");
     assert_eq!(text.contains("only root can run nodes as `nobody`"), !rustix::process::geteuid().is_root(), "{text}");
 }
+
+#[test]
+fn an_action_may_take_as_long_as_its_fault() {
+    testkit::require!(virtual time);
+    let replace = |lasts: &str| {
+        let fault = format!("faults.at=[{{ at = '1s', lasts = '{lasts}', kind = 'action', target = 'n1' }}]");
+        let action = "system.actions.replace=touch {dir}/out; sleep 25; rm {dir}/out";
+        let test = "tests.idle={ command = 'test ! -e {dir}/out', may_fail = true, pause = '1s' }";
+        let set = ["phases.load=35s", "recovery.timeout=2s", "system.ready=test ! -e {dir}/out", action, test, &fault];
+        run("sleep 1000", &set).0
+    };
+    replace("30s").expect(0);
+    replace("2s").expect(2).says(&["`replace` was cut off on n1"]);
+}

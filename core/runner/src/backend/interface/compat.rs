@@ -63,7 +63,7 @@ macro_rules! released_cluster_methods {
 
         #[doc(hidden)]
         fn set_byzantine(&mut self, _nodes: &BTreeMap<NodeId, ByzantineModes>) -> Vec<FaultEvidence> {
-            vec![FaultEvidence { text: "nodes cannot be made to lie here".into(), holds: false }]
+            vec![FaultEvidence::new(false, "nodes cannot be made to lie here")]
         }
 
         #[doc(hidden)]

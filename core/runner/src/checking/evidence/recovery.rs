@@ -43,6 +43,9 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     if !matches!(run.plan.system.info().launch, Launch::Attached(_)) {
         findings.extend(answers::unreachable_nodes(run.history.iter().map(|it| it.completion.error)));
     }
+    if let Some(why) = run.unfinished_action().filter(|_| findings.iter().any(Finding::is_failure)) {
+        findings = vec![Finding::new(FindingKind::RecoveryNotShown).with_detail(why)];
+    }
     if !findings.is_empty() || !end.probes.is_empty() || !end.steps.is_empty() {
         evidence.report(RECOVERY, findings);
     }

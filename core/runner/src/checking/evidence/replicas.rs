@@ -11,14 +11,17 @@ use crate::run_folder::output_line::OutputLine;
 
 pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     let Some(record) = run.end.and_then(|end| end.replicas.as_ref()) else { return };
+    let not_compared = |why: String| Finding::new(FindingKind::ReplicasNotCompared).with_detail(why);
     if let Some((finding, reason)) = failure(run, record) {
+        if let Some(why) = run.unfinished_action().filter(|_| finding.kind == FindingKind::ReplicasDiffer) {
+            return evidence.report(REPLICAS, vec![not_compared(why)]);
+        }
         let mut findings = [finding];
         // A system may not recover because of this, so it comes first.
         evidence.checks.insert(0, Check { reason, ..Check::from_findings(REPLICAS, &mut findings) });
         evidence.findings.splice(..0, findings);
         return;
     }
-    let not_compared = |why: String| Finding::new(FindingKind::ReplicasNotCompared).with_detail(why);
     evidence.report(REPLICAS, Vec::from_iter(doubt(record).map(not_compared)));
 }
 

@@ -282,7 +282,10 @@ impl TestResults {
         if record.may_fail && record.meets_faults {
             spans.extend(self.faults.iter().filter(|fault| !own_faults.contains(&fault.id)).map(excused_span));
         }
+        // The run itself may have left the system broken, and its verdict is `unknown` anyway.
+        let cut_off = self.faults.iter().filter(|fault| fault.is_cut_off).map(|fault| fault.end_ns).min();
         let is_excused = |run: &TestRun| match run.is_retry {
+            _ if cut_off.is_some_and(|at| at <= run.end_ns) => true,
             true if run.has_given_up && has_passed(runs) => false,
             true => !spans.is_empty(),
             false => spans.iter().any(|(from, to)| *from <= run.end_ns && run.start_ns <= *to),
