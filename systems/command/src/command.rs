@@ -134,7 +134,6 @@ impl CommandSystem {
     /// Warns of misspelt placeholders, and of a plan that cannot tell a node where to listen.
     fn check_start(&self, system: &Table<'_>, client: Option<&Table<'_>>) {
         let commands: Vec<&String> = self.roles.iter().flat_map(|role| &role.programs).map(|(_, it)| it).collect();
-        self.software.warn_of_hidden_programs(system, commands.iter().copied().chain(&self.bin));
         let init = self.init.iter().map(|init| ("init", init));
         let templates = BTreeSet::from_iter(self.roles.iter().flat_map(NodeSettings::templates).chain(init));
         let mut is_misspelt = false;

@@ -74,7 +74,7 @@ pub(crate) const COMMAND: Section = Section {
             "path",
             "list of folders",
             "none",
-            "where programs are searched after `PATH`, with a warning if that hides one in `start`; in `/usr/lib/postgresql/*/bin` the highest version wins",
+            "where programs are searched before `PATH`; in `/usr/lib/postgresql/*/bin` the highest version wins",
         ),
         field("requires", "list of tables", "none", "what must be installed; it is checked before anything starts"),
         field("version", "text", "none", "a command that prints the version for the report"),

@@ -1,6 +1,5 @@
 //! The installed software that a plan needs: where it is, what is missing, and its version.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use plan::Table;
@@ -22,11 +21,11 @@ impl Software {
         }
     }
 
-    /// A command that adds the folders of `path` to `PATH`, to go before another command.
+    /// A command that puts the folders of `path` at the front of `PATH`, to go before another command.
     pub fn export_path(&self) -> String {
-        let quoted = |folder: &PathBuf| format!(":{}", shell::quote_after("\"", &folder.to_string_lossy()));
+        let quoted = |folder: &PathBuf| format!("{}:", shell::quote_after("\"", &folder.to_string_lossy()));
         let folders: String = self.folders().iter().map(quoted).collect();
-        if folders.is_empty() { folders } else { format!("export PATH=\"$PATH{folders}\"; ") }
+        if folders.is_empty() { folders } else { format!("export PATH=\"{folders}$PATH\"; ") }
     }
 
     pub fn missing(&self) -> Vec<MissingDependency> {
@@ -39,22 +38,6 @@ impl Software {
 
     pub fn has_program(&self, name: &str) -> bool {
         find_program(name).is_some() || self.folders().iter().any(|folder| folder.join(name).is_file())
-    }
-
-    /// Warns of each program in these commands that `PATH` has too, so that the one of `path` is not used.
-    pub fn warn_of_hidden_programs<'c>(&self, system: &Table<'_>, commands: impl Iterator<Item = &'c String>) {
-        let folders = self.folders();
-        let own_path = std::env::var_os("PATH").unwrap_or_default();
-        let words = commands.flat_map(|command| command.split(|c: char| c.is_whitespace() || ";&|()".contains(c)));
-        for name in BTreeSet::from_iter(words.filter(|word| !word.is_empty() && !word.contains('/'))) {
-            let find = |folder: &PathBuf| Some(folder.join(name)).filter(|file| file.is_file());
-            let Some(hidden) = folders.iter().find_map(find) else { continue };
-            let Some(used) = std::env::split_paths(&own_path).find_map(|folder| find(&folder)) else { continue };
-            if used.canonicalize().ok() != hidden.canonicalize().ok() {
-                let message = format!("`{name}` is `{}`, because `PATH` comes before `system.path`", used.display());
-                system.warning("path", message, format!("to run `{}`, write that path", hidden.display()));
-            }
-        }
     }
 
     pub fn version(&self, bin: Option<&str>, info: &DeploymentInfo) -> Option<String> {

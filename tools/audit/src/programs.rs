@@ -49,7 +49,7 @@ pub fn plans(plan: &AuditPlan<'_>) -> BTreeMap<String, String> {
 pub fn programs(plan: &AuditPlan<'_>) -> Result<BTreeSet<PathBuf>, String> {
     let folders: Vec<PathBuf> = plan.texts_in("system.path[").flat_map(command_system::matching_paths).collect();
     let on_path =
-        |name: &str| find_program(name).or_else(|| folders.iter().map(|it| it.join(name)).find(|it| it.is_file()));
+        |name: &str| folders.iter().map(|it| it.join(name)).find(|it| it.is_file()).or_else(|| find_program(name));
     let mut found = Vec::new();
     for (setting, text) in
         plan.texts.iter().filter(|(setting, _)| !setting.starts_with("system.files.") || setting.ends_with(".template"))

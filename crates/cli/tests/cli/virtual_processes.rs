@@ -63,15 +63,25 @@ fn a_test_command_has_our_home_folder_in_the_user_database() {
 }
 
 #[test]
-fn settings_without_their_usual_effect_get_a_warning() {
+fn a_program_in_the_path_of_the_plan_wins_over_an_installed_one() {
     testkit::require!(virtual time);
     let bench = Bench::new();
-    bench.write("sh", "");
+    std::os::unix::fs::symlink("/bin/sh", bench.path("date")).expect("a link");
     let path = format!("system.path=['{}']", bench.path(".").display());
-    let (output, _) = run("sleep 100", &[&path, "system.user=nobody"]);
+    let script = "date -c 'echo own build'; sleep 100";
+    bench.write("plan.toml", PLAN);
+    bench.write("node.sh", script);
+    bench.assize(&with_settings(&["run", "plan.toml"], &[&path])).expect(0);
+    let log = std::fs::read_to_string(bench.path("runs/latest/nodes/n1/log")).expect("a log");
+    assert!(log.contains("own build"), "{log}");
+}
+
+#[test]
+fn settings_without_their_usual_effect_get_a_warning() {
+    testkit::require!(virtual time);
+    let (output, _) = run("sleep 100", &["system.user=nobody"]);
     let output = output.expect(0);
     let text = output.out + &output.err;
-    assert!(text.contains("`PATH` comes before `system.path`"), "{text}");
     assert_eq!(text.contains("only root can run nodes as `nobody`"), !rustix::process::geteuid().is_root(), "{text}");
 }
 
