@@ -20,7 +20,7 @@ use self::shape::Shape;
 use crate::program::ComposeProgram;
 use crate::project::ComposeProject;
 use crate::selection::ServiceEndpoint;
-use crate::source::ComposeSource;
+use crate::source::{ComposeSource, with_override};
 
 mod build_stage;
 mod command;
@@ -75,11 +75,7 @@ fn absolute(path: &Path) -> Result<PathBuf, String> {
 }
 
 fn load(program: ComposeProgram, file: &Path) -> Result<ComposeProject, String> {
-    let file = absolute(file)?;
-    // Include the override file, as `docker compose up` does.
-    let extension = file.extension().unwrap_or_default().display();
-    let overrides = Some(file.with_extension(format!("override.{extension}"))).filter(|file| file.is_file());
-    let files = [file.clone()].into_iter().chain(overrides).collect();
+    let files = with_override(absolute(file)?);
     profiles::load_with_application(&ComposeSource { program, files, ..ComposeSource::default() })
 }
 

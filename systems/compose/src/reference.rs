@@ -11,7 +11,7 @@ pub(crate) const COMPOSE: Section = Section {
             "file",
             "a path, or a list",
             "required",
-            "the Compose files, relative to the plan; later ones override earlier ones",
+            "the Compose files, relative to the plan; later ones override earlier ones. Unless it is in a list, a default name such as `compose.yaml` also brings its `compose.override.yaml`",
         ),
         field(
             "services",

@@ -12,6 +12,19 @@ use serde_json::Value;
 use crate::program::ComposeProgram;
 use crate::project::ComposeProject;
 
+/// The files that `docker compose up` finds by itself.
+const DEFAULT_FILES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+/// It adds the first of these that exists, whichever of those it has found.
+const OVERRIDE_FILES: [&str; 4] =
+    ["compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"];
+
+/// A file, and the override file that `docker compose up` would read with it.
+pub(crate) fn with_override(file: PathBuf) -> Vec<PathBuf> {
+    let is_default = DEFAULT_FILES.iter().any(|name| file.ends_with(name));
+    let found = OVERRIDE_FILES.iter().map(|name| file.with_file_name(name)).find(|path| is_default && path.is_file());
+    std::iter::once(file).chain(found).collect()
+}
+
 /// Compose files, and how to read them.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -67,4 +80,19 @@ fn output(command: &mut Command) -> std::io::Result<(bool, [String; 2])> {
 fn unset_variable(line: &str) -> Option<String> {
     let name = line.split_once(" variable is not set")?.0.rsplit(' ').next()?.trim_matches(['"', '\\']);
     Some(format!("the Compose file uses the variable `{name}`, which is not set"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_file_with_a_default_name_gets_the_override_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        assert_eq!(with_override(path("compose.yaml")), [path("compose.yaml")]);
+        fs::write(path("compose.override.yml"), "").unwrap();
+        assert_eq!(with_override(path("compose.yaml")), [path("compose.yaml"), path("compose.override.yml")]);
+        assert_eq!(with_override(path("test.yaml")), [path("test.yaml")]);
+    }
 }

@@ -96,15 +96,20 @@ pub(crate) fn attach(document: &mut Document) {
 }
 
 fn read_source(system: &Table<'_>) -> Option<ComposeSource> {
-    let files: Option<Vec<String>> =
-        if system.is_nested("file") { system.need("file") } else { system.need("file").map(|file| vec![file]) };
+    let absolute = |file: String| std::path::absolute(&file).unwrap_or_else(|_| file.into());
+    // A list is exact, as several `--file` are.
+    let files: Option<Vec<_>> = if system.is_nested("file") {
+        system.need::<Vec<String>>("file").map(|files| files.into_iter().map(absolute).collect())
+    } else {
+        system.need::<String>("file").map(absolute).map(crate::source::with_override)
+    };
     let mut source = ComposeSource {
         env: sut::shell::read_environment(system).into_iter().collect(),
         profiles: system.get("profiles").unwrap_or_default(),
         skip: system.get("skip").unwrap_or_default(),
         ..ComposeSource::default()
     };
-    source.files = files?.iter().map(|file| std::path::absolute(file).unwrap_or_else(|_| file.into())).collect();
+    source.files = files?;
     if source.files.is_empty() {
         system.error("file", "no file is given", "write `file = \"compose.yaml\"`");
         return None;
