@@ -1,15 +1,17 @@
 //! Snapshots of a prepared cluster. The first run that needs one starts the nodes, runs the setup,
 //! stops them and keeps their data folders. Every run then starts from a copy.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::mem::take;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use base::io_error::at;
-use base::{NodeId, Seed};
+use base::{Fingerprint, NodeId};
 use sut::RunError;
 
+use self::input_files::{FileVersions, InputSearch};
 use crate::backend::interface::Backend;
 use crate::backend::journal::Journal;
 use crate::backend::stop::Stop;
@@ -17,6 +19,8 @@ use crate::plan::RunPlan;
 use crate::run_folder::event::Event;
 use crate::run_folder::folder::{Folder, short_path};
 use crate::running::run_files;
+
+mod input_files;
 
 /// The parts of a plan that decide what the nodes hold after the setup.
 const INPUTS: [&str; 4] = ["testbed", "system", "fixture", "data"];
@@ -29,26 +33,59 @@ pub(crate) fn find_or_make(
     emit: &mut dyn FnMut(&Event),
 ) -> Result<Option<PathBuf>, RunError> {
     let Some(parent) = &plan.fixture.snapshots else { return Ok(None) };
-    let snapshot = std::path::absolute(parent)?.join(format!("{:016x}", fingerprint(plan)));
-    if snapshot.exists() {
+    let parent = fs::create_dir_all(parent).and_then(|()| parent.canonicalize()).map_err(|error| at(parent, error))?;
+    let settings = Fingerprint::of(&inputs(plan));
+    let before = file_versions(plan, &parent)?;
+    // A file that the setup or a node writes is no input, or else each run would need a new snapshot.
+    let outputs_file = parent.join(format!(".{settings:016x}.outputs"));
+    let path_of_snapshot = || {
+        let listed = fs::read_to_string(&outputs_file).unwrap_or_default();
+        let outputs = BTreeSet::from_iter(listed.lines().map(Path::new));
+        let files = Vec::from_iter(before.iter().filter(|(path, _)| !outputs.contains(path.as_path())));
+        parent.join(format!("{:016x}", Fingerprint::of(&(settings, files))))
+    };
+    if let Some(snapshot) = Some(path_of_snapshot()).filter(|snapshot| snapshot.exists()) {
         return Ok(Some(snapshot));
     }
     // If several runs start at once, one creates the snapshot and the others wait.
-    let lock = fs::create_dir_all(parent).and_then(|()| File::open(parent)).map_err(|error| at(parent, error))?;
+    let lock = File::open(&parent).map_err(|error| at(&parent, error))?;
     lock.lock()?;
-    if !snapshot.exists() {
-        emit(&Event::Note { text: format!("preparing the snapshot `{}`", short_path(&snapshot)) });
+    if !path_of_snapshot().exists() {
+        emit(&Event::Note { text: format!("preparing a snapshot in `{}`", short_path(&parent)) });
         // After a failure this folder stays, with the logs, until the next attempt.
-        let scratch = snapshot.with_extension("partial");
+        let scratch = parent.join(format!("{settings:016x}.partial"));
         let _ = fs::remove_dir_all(&scratch);
-        fs::rename(prepare(plan, backend, stop, &scratch)?, &snapshot).map_err(|error| at(&snapshot, error))?;
+        let nodes = prepare(plan, backend, stop, &scratch)?;
+        fs::write(&outputs_file, changed_files(&before, &file_versions(plan, &parent)?))?;
+        let snapshot = path_of_snapshot();
+        if !snapshot.exists() {
+            fs::rename(nodes, &snapshot).map_err(|error| at(&snapshot, error))?;
+        }
         let _ = fs::remove_dir_all(&scratch);
     }
-    Ok(Some(snapshot))
+    Ok(Some(path_of_snapshot()))
 }
 
-fn fingerprint(plan: &RunPlan) -> u64 {
-    Seed(0).derive(&inputs(plan)).0
+/// The files that the settings of a snapshot lead to.
+fn file_versions(plan: &RunPlan, snapshots: &Path) -> std::io::Result<FileVersions> {
+    let mut texts = plan.settings.texts();
+    let is_unused = |setting: &str| setting.starts_with("fixture.teardown") || setting.starts_with("system.actions");
+    texts.retain(|(setting, _)| depends_on(setting) && !is_unused(setting));
+    let of_plan = texts.iter().filter(|(setting, _)| setting.starts_with("system.path")).map(|(_, text)| text.into());
+    let own_path = std::env::var_os("PATH").unwrap_or_default();
+    let search = InputSearch {
+        current_folder: std::env::current_dir()?,
+        snapshots: snapshots.into(),
+        program_folders: of_plan.chain(std::env::split_paths(&own_path)).collect(),
+    };
+    Ok(search.versions(texts.iter().map(|(_, text)| text.as_str())))
+}
+
+/// A line for each file that was created, changed or removed.
+fn changed_files(before: &FileVersions, after: &FileVersions) -> String {
+    let all = BTreeSet::from_iter(before.keys().chain(after.keys()));
+    let changed = all.into_iter().filter(|path| before.get(*path) != after.get(*path));
+    String::from_iter(changed.map(|path| path.display().to_string() + "\n"))
 }
 
 /// The settings and versions on which a snapshot depends, as text.

@@ -52,6 +52,17 @@ fn the_setup_runs_once_for_each_snapshot_and_the_teardown_always() {
     assert_eq!(steps(&bench), ["setup", "teardown"]);
     assert!(loaded().contains("row 4"));
 
+    bench.write("migrate.sh", "cp schema.sql $1/loaded; echo setup >>steps");
+    let migrate = ["fixture.snapshots=kept", "fixture.setup=['cd {plan_dir}; sh migrate.sh {dir}']"];
+    for (schema, expected) in
+        [("first", &["setup", "teardown"][..]), ("first", &["teardown"]), ("second", &["setup", "teardown"])]
+    {
+        bench.write("schema.sql", schema);
+        run(&migrate).expect(0);
+        assert_eq!(steps(&bench), expected);
+        assert!(loaded().starts_with(schema));
+    }
+
     run(&["fixture.setup=['echo no table; false']"]).refuses(69, &["step 1 of `fixture.setup`", "no table"]);
     assert_eq!(steps(&bench), ["teardown"]);
     run(&["fixture.setup=['cat {data.row}']"]).refuses(65, &["there is no `data.row`"]);

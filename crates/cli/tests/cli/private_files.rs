@@ -51,7 +51,8 @@ fn only_the_user_of_a_node_can_read_its_secrets() {
     for part in ["correct-horse", "PRIVATE KEY", "generated 600", "inherited 600", "filled 600", &plain] {
         assert!(log.contains(part), "{part}: {log}");
     }
-    let snapshot = snapshots.read_dir().expect("a folder").next().expect("a snapshot").expect("its entry").path();
+    let mut entries = snapshots.read_dir().expect("a folder").map(|entry| entry.expect("an entry").path());
+    let snapshot = entries.find(|path| path.is_dir()).expect("a snapshot");
     let keys = std::process::Command::new("grep").args(["-rl", "PRIVATE KEY"]).arg(snapshot.join("n1/data")).output();
     assert_eq!((mode(&snapshot), keys.expect("it runs").stdout), (0o700, Vec::new()));
 }
