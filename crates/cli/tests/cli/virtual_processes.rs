@@ -98,3 +98,13 @@ fn an_action_may_take_as_long_as_its_fault() {
     replace("30s").expect(0);
     replace("2s").expect(2).says(&["`replace` was cut off on n1"]);
 }
+
+#[test]
+fn a_full_disk_shows_no_free_space() {
+    testkit::require!(virtual time);
+    let script = "sleep 0.5; for _ in 1 2 3; do stat -f -c 'free %a' $1; sleep 1; done; sleep 100";
+    let fault = "faults.at=[{ at = '1s', lasts = '1s', kind = 'full-disk', target = 'n1' }]";
+    let (_, log) = run(script, &[fault, "system.settle=0s"]);
+    let is_full = log.lines().filter(|line| line.starts_with("free ")).map(|line| line == "free 0");
+    assert_eq!(Vec::from_iter(is_full), [false, true, false], "{log}");
+}

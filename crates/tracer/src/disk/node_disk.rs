@@ -127,6 +127,10 @@ impl NodeDisk {
         self.errors
     }
 
+    pub fn is_full(&self) -> bool {
+        self.rule.full
+    }
+
     pub fn check_health(&mut self) -> Result<(), Errno> {
         if !self.fails {
             return Ok(());

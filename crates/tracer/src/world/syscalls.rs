@@ -69,7 +69,7 @@ const CALLS: &[(&[i64], Condition, Route)] = &[
     (&[SYS_stat, SYS_fstat, SYS_lstat, SYS_newfstatat],
         Always, |w, call| disk::stat(call, &mut w.storage, &w.clock, &w.processes, &w.identities)),
     (&[SYS_statx], Always, |w, call| disk::statx(call, &mut w.storage, &w.clock, &w.processes, &w.identities)),
-    (&[SYS_statfs, SYS_fstatfs], Always, |w, call| disk::statfs(call, &w.storage)),
+    (&[SYS_statfs, SYS_fstatfs], Always, |w, call| disk::statfs(call, &mut w.storage)),
     (&[SYS_utime, SYS_utimes, SYS_futimesat, SYS_utimensat],
         Always, |w, call| disk::set_times(call, &mut w.storage, &w.clock)),
     (&[SYS_chmod, SYS_fchmod, SYS_fchmodat, SYS_fchmodat2],

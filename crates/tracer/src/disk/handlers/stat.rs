@@ -16,7 +16,7 @@ use crate::process::Processes;
 use crate::syscall::{CallResult, Syscall};
 use crate::time::{Clock, SECOND};
 
-/// Every file system reports 100 GiB, half of it free.
+/// Every file system reports 100 GiB, half of it free unless its disk is full.
 const BLOCKS: u64 = (100 << 30) / PAGE;
 const INODES: u64 = 1 << 24;
 
@@ -30,21 +30,37 @@ unsafe impl Plain for libc::statx {}
 unsafe impl Plain for libc::statfs {}
 
 /// `statfs` and `fstatfs`.
-pub(crate) fn statfs(call: &mut Syscall, storage: &Storage) -> CallResult {
+pub(crate) fn statfs(call: &mut Syscall, storage: &mut Storage) -> CallResult {
     let is_in_container = call.credentials().is_some();
     let [_, output, ..] = call.args;
+    let free_blocks = if is_on_full_disk(call, storage) { 0 } else { BLOCKS / 2 };
     execute_and_edit(call, output, |_, system: &mut libc::statfs| {
         if is_in_container && [libc::OVERLAYFS_SUPER_MAGIC, storage.file_system].contains(&system.f_type) {
             system.f_type = libc::EXT4_SUPER_MAGIC;
         }
         system.f_bsize = PAGE as i64;
         system.f_blocks = BLOCKS;
-        system.f_bfree = BLOCKS / 2;
-        system.f_bavail = BLOCKS / 2;
+        system.f_bfree = free_blocks;
+        system.f_bavail = free_blocks;
         system.f_files = INODES;
         system.f_ffree = INODES / 2;
         system.f_fsid = libc::statfs::zeroed().f_fsid;
     })
+}
+
+/// Whether a write to the file system of a `statfs` would fail. That counts as an effect of the fault,
+/// because a program that sees no space may never try to write.
+fn is_on_full_disk(call: &Syscall, storage: &mut Storage) -> bool {
+    if !storage.disks[call.node].is_full() {
+        return false;
+    }
+    let [target, ..] = call.args;
+    let file = match call.number {
+        nr::SYS_fstatfs => call.copy_fd(target as i32),
+        _ => PathArgument::in_cwd(target).open(call, 0),
+    };
+    let stat = file.and_then(|file| rustix::fs::fstat(file).ok());
+    stat.is_some_and(|stat| storage.is_on_device(&stat)) && storage.disks[call.node].check_space().is_err()
 }
 
 /// `stat`, `lstat`, `fstat` and `newfstatat`.
