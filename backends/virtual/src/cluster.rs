@@ -43,7 +43,7 @@ mod flows;
 mod hold;
 mod kill_process;
 mod new_address;
-mod power_cut;
+pub(crate) mod power_cut;
 mod programs;
 mod replicas;
 mod reset;

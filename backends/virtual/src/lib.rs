@@ -465,6 +465,10 @@ fn run(
         return Ok(());
     }
     shared.world.world_mut().map(|world| settings.tests.record(world, journal)).transpose()?;
+    if let Some(entry) = shared.world.world().and_then(|it| cluster::power_cut::unreached_data(it, plan.system.nodes()))
+    {
+        journal.untested(entry)?;
+    }
     record_versions(settings, plan, shared, journal)?;
     write_records(shared, plan, journal.folder())
 }

@@ -1,8 +1,9 @@
 //! The mechanism of `power-cut`: discards the unsynced writes of the nodes that were just killed.
 
 use base::NodeId;
+use report::{Untested, UntestedKind};
 use runner::{FaultEvidence, FaultMechanism, ResolvedFault};
-use tracer::PowerCutReport;
+use tracer::{PowerCutReport, World};
 
 use super::VirtualCluster;
 
@@ -24,6 +25,16 @@ impl FaultMechanism<VirtualCluster<'_>> for PowerCuts {
         let lines = nodes.into_iter().flat_map(|node| describe_power_cut(node, power_off(node)));
         Some(lines.map(|text| FaultEvidence::new(true, text)).collect())
     }
+}
+
+/// The entry for the power cuts of a run, if a node keeps its data where they lose nothing.
+pub(crate) fn unreached_data(world: &World, nodes: usize) -> Option<Untested> {
+    let (node, file) = NodeId::all(nodes).find_map(|node| Some((node, world.unreached_file(node.index())?)))?;
+    let reason = format!(
+        "{node} keeps its data in `{}`, where a power cut loses nothing; put it into `{{dir}}`",
+        file.display()
+    );
+    Some(Untested::new(UntestedKind::UnreachedData, "power-cut", reason))
 }
 
 /// On no real machine does a file lose its unsynced writes while their writer runs on.

@@ -30,3 +30,38 @@ fn a_store_without_fsync_survives_kills_and_loses_writes_when_power_is_cut() {
     assert_eq!(failing["verdict"], "valid", "{}", failing["reasons"]);
     assert!(failing["faults"][0]["evidence"].to_string().contains("failed with an I/O error"), "{}", failing["faults"]);
 }
+
+/// Appends each request to a file, of which it reads back only the one called `data`.
+const APPENDING_SERVER: &str = r#"
+import os, socket, sys
+ip, port, path = sys.argv[1:]
+for old in ["/tmp/pid", path] if path.endswith("data") else ["/tmp/pid"]:
+    os.path.exists(old) and open(old).read()
+open("/tmp/pid", "w").write(str(os.getpid()))
+server = socket.create_server((ip, int(port)))
+while True:
+    server.accept()[0].close()
+    with open(path, "a") as file: file.write("request")
+"#;
+
+#[test]
+#[ignore = "needs python3: cargo xtask test"]
+fn a_power_cut_that_cannot_reach_the_data_is_not_tested() {
+    testkit::require!(virtual time);
+    testkit::require!(&["python3"]);
+    let bench = Bench::new();
+    bench.write("server.py", APPENDING_SERVER);
+    let writing_to = |path: &str| {
+        let plan = format!(
+            "testbed = 'virtual'\nphases = {{ load = '3s', settle = '100ms' }}\n\
+             system = {{ kind = 'command', nodes = 1, start = 'python3 -IS server.py {{ip}} {{port}} {path}' }}\n\
+             faults.at = [{{ at = '1s', lasts = '1s', kind = 'power-cut', target = 'n1' }}]\n\
+             tests.idle = {{ command = 'true', pause = '500ms' }}"
+        );
+        bench.write("plan.toml", &plan);
+        bench.assize(&["run", "plan.toml", "--seed", "1"])
+    };
+    writing_to("/tmp/data").expect(2).says(&["`power-cut` was not tested", "n1 keeps its data in `/tmp/data`"]);
+    writing_to("{dir}/data").expect(0);
+    writing_to("/tmp/log").expect(0);
+}

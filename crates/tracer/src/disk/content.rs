@@ -3,6 +3,7 @@
 use std::cell::LazyCell;
 use std::ops::Range;
 use std::os::fd::OwnedFd;
+use std::path::PathBuf;
 
 use log::{debug, trace};
 use rustix::fs::Stat;
@@ -51,7 +52,23 @@ impl Storage {
         self.check_space(env.caller, &file.stat)?;
         self.touch(env.caller, &file.stat);
         self.mark_written(env, file, bytes);
+        if self.power_cuts && self.has_disk(file) {
+            let number = self.inode(env.caller, &file.stat).number;
+            self.disks[env.caller.node].kept_data.note_write(number, bytes.start);
+        }
         Ok(())
+    }
+
+    /// Records a read of a file that the caller's node wrote before a power cut.
+    pub(super) fn note_read_back(&mut self, env: &mut DiskEnv, stat: &Stat, path: impl FnOnce() -> Option<PathBuf>) {
+        let Some(number) = self.known_inode(stat).map(|inode| inode.number) else { return };
+        if !self.disks[env.caller.node].kept_data.is_read_back(number) {
+            return;
+        }
+        // Python caches a module when it first imports it.
+        let Some(path) = path().filter(|path| path.extension().is_none_or(|ending| ending != "pyc")) else { return };
+        let is_on_disk = self.locate(env, stat).is_some();
+        self.disks[env.caller.node].kept_data.note_data(path, is_on_disk);
     }
 
     pub(super) fn mark_written(&mut self, env: &mut DiskEnv, file: &OpenFile, bytes: &Range<u64>) {

@@ -45,6 +45,7 @@ impl Storage {
     /// node's programs must be dead.
     pub fn power_off(&mut self, node: NodeIndex, clock: &Clock, seed: Seed) -> PowerCutReport {
         empty_directory(&self.disks[node].folder().join(SHARED_MEMORY));
+        self.disks[node].kept_data.note_power_cut();
         let mut report = PowerCutReport::default();
         let changes = self.undo_unsynced(Caller::tracer(node, clock), seed, &mut report.stats);
         debug!("{node} loses power: {}", report.stats);

@@ -7,6 +7,7 @@
 //! - [`inodes`], [`scan`]: inode numbers and file times that are the same in every run.
 //! - [`initial_files`]: the files of images, which cost nothing until they are used.
 //! - [`private_copies`]: the files of the overlays that stand in for the user's folders.
+//! - [`kept_data`]: whether a node keeps its data outside its disk.
 //! - [`owners`]: the owners of files in containers.
 //! - [`aio`]: the contexts of native asynchronous I/O.
 //!
@@ -20,6 +21,7 @@ mod faults;
 pub(crate) mod handlers;
 mod initial_files;
 mod inodes;
+mod kept_data;
 mod model;
 mod names;
 mod node_disk;
@@ -198,6 +200,17 @@ impl Storage {
     pub fn forget_process(&mut self, process: Pid) {
         self.aio.forget_process(process);
         self.client_writers.retain(|(_, writer)| *writer != process);
+        self.disks.iter_mut().for_each(|disk| disk.kept_data.forget_process(process));
+    }
+
+    /// Call when a process accepts connections.
+    pub fn note_server(&mut self, node: NodeIndex, process: Pid) {
+        self.disks[node].kept_data.note_server(process);
+    }
+
+    /// A file in which the node keeps its data, if its power cuts could not reach any of that.
+    pub fn unreached_file(&self, node: NodeIndex) -> Option<&PathBuf> {
+        self.disks[node].kept_data.unreached_file()
     }
 
     pub fn is_client_node(&self, node: NodeIndex) -> bool {

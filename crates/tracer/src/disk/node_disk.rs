@@ -12,6 +12,7 @@ use log::debug;
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, UnmountFlags};
 
+use super::kept_data::KeptData;
 use super::model::InodeNumber;
 use super::model::cache::{DiskCache, SyncScope};
 use super::open_file::OpenFile;
@@ -32,6 +33,7 @@ pub(crate) struct NodeDisk {
     node: NodeIndex,
     /// Stays empty unless power cuts are enabled.
     pub cache: DiskCache,
+    pub kept_data: KeptData,
     pub has_containers: bool,
     /// A shared mapping of one of its files is read-only, and could be made writable.
     pub has_protected_mapping: bool,
@@ -68,6 +70,7 @@ impl NodeDisk {
         NodeDisk {
             node,
             cache: DiskCache::new(folder),
+            kept_data: KeptData::default(),
             has_containers: false,
             has_protected_mapping: false,
             synced_at: None,

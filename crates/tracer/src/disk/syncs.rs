@@ -35,11 +35,6 @@ impl Storage {
             && (self.is_on_device(&file.stat) || !is_in_memory())
     }
 
-    /// Whether there are power cuts, and they spare this regular file.
-    pub(super) fn escapes_power_cuts(&mut self, env: &mut DiskEnv, stat: &Stat) -> bool {
-        self.power_cuts && file_type(stat).is_file() && self.locate(env, stat).is_none()
-    }
-
     /// Begins to sync the caller's whole disk, even if that is failing.
     pub(super) fn sync_disk(&mut self, env: &mut DiskEnv) -> i64 {
         let due = self.occupy_disk(env);

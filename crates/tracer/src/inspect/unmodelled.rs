@@ -15,10 +15,6 @@ impl Unmodelled {
         self.0.insert((feature, node));
     }
 
-    pub fn len(&self) -> usize {
-        self.0.len()
-    }
-
     pub fn iter(&self) -> impl Iterator<Item = &(String, NodeIndex)> {
         self.0.iter()
     }

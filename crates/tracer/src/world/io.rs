@@ -321,6 +321,11 @@ impl World {
         report
     }
 
+    /// A file outside the node's disk that it has read back after a power cut, if it has read back none on its disk.
+    pub fn unreached_file(&self, node: usize) -> Option<&Path> {
+        self.storage.unreached_file(NodeIndex(node)).map(|path| path.as_path())
+    }
+
     /// Whether a living process of the clients' node has written to this node's disk. It would outlive
     /// a power cut. Always false unless power cuts are enabled.
     pub fn has_client_writers(&self, node: usize) -> bool {

@@ -358,7 +358,12 @@ impl World {
             }
             FileType::CharacterDevice if is_terminal(&transfer.stat) => self.route_terminal(call, transfer),
             FileType::Directory | FileType::BlockDevice => Ok(Outcome::Run),
-            FileType::Socket => self.socket_transfer(call, transfer),
+            FileType::Socket => {
+                if [SYS_accept, SYS_accept4].contains(&call.number) {
+                    self.storage.note_server(call.node, call.process);
+                }
+                self.socket_transfer(call, transfer)
+            }
             _ => stream_transfer(call, &self.clock, transfer),
         }
     }

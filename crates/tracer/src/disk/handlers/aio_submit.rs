@@ -94,7 +94,7 @@ fn submit(
         AioOperation::Read(buffers) => read(call, storage, env, &file, &buffers, request.offset as u64),
         AioOperation::Write(buffers) => write(call, storage, env, &file, &buffers, &request),
         AioOperation::Sync => {
-            begin_sync(call, storage, env, &file, WHOLE_FILE).map(|due| AioResult { value: 0, due: Some(due) })
+            begin_sync(storage, env, &file, WHOLE_FILE).map(|due| AioResult { value: 0, due: Some(due) })
         }
     };
     // An error of the I/O itself is reported in the event.
@@ -188,6 +188,6 @@ fn write(
     let written = writer.and_then(|writer| writer.write_all_at(&bytes, range.start));
     written.map_err(|error| Errno::from_io_error(&error).unwrap_or(Errno::IO))?;
     let syncs = file.syncs_write(request.rw_flags) && storage.has_disk(file);
-    let due = if syncs { Some(begin_sync(call, storage, env, file, range)?) } else { None };
+    let due = if syncs { Some(begin_sync(storage, env, file, range)?) } else { None };
     Ok(AioResult { value: bytes.len() as i64, due })
 }

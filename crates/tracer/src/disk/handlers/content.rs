@@ -9,6 +9,7 @@ use crate::disk::content::PlannedResize;
 use crate::disk::open_file::{OpenFile, RWF_SYNCED};
 use crate::disk::{DiskEnv, Storage};
 use crate::inspect::Observer;
+use crate::kernel::ThreadPath;
 use crate::syscall::{CallResult, Outcome, Syscall, Transfer, buffers, total_length};
 
 /// The argument of `pwritev2` that has its flags. The other writes ignore it.
@@ -23,11 +24,15 @@ pub(crate) fn file_transfer(
     transfer: Transfer,
 ) -> CallResult {
     let Transfer { file, stat, writes, .. } = transfer;
+    let [fd, _, _, offset, ..] = call.args;
     if !writes {
         storage.before_read(env, &stat)?;
+        if storage.power_cuts {
+            let path = || Some(ThreadPath::of_descriptor(call.tid, (fd as i32).into())?.path);
+            storage.note_read_back(env, &stat, path);
+        }
         return Ok(Outcome::Run);
     }
-    let [fd, _, _, offset, ..] = call.args;
     let offset = match call.number {
         nr::SYS_write | nr::SYS_writev => None,
         nr::SYS_pwritev2 if offset as i64 == -1 => None,
@@ -47,7 +52,7 @@ pub(crate) fn file_transfer(
     }
     let unsynced = call.request().with_argument(WRITE_FLAGS, (flags & !RWF_SYNCED) as u64);
     let Some(result) = call.execute_as(unsynced) else { return Ok(Outcome::Suspended) };
-    sync_written(call, storage, env, &file, range.start, result)
+    sync_written(storage, env, &file, range.start, result)
 }
 
 /// `truncate` and `ftruncate`.

@@ -7,7 +7,6 @@ use rustix::fs::{OFlags, Stat};
 use rustix::io::Errno;
 
 use super::arguments::open_file;
-use super::syncs::note_untracked_sync;
 use crate::disk::{DiskEnv, Storage};
 use crate::ids::Tid;
 use crate::kernel::ThreadPath;
@@ -72,7 +71,6 @@ pub(crate) fn msync(call: &mut Syscall, storage: &mut Storage, env: &mut DiskEnv
         if mapped.is_writable {
             storage.touch(env.caller, &mapped.stat);
         }
-        note_untracked_sync(call, storage, env, &mapped.stat, None);
         let due = storage.sync_file(env, &mapped.stat, mapped.bytes, None)?;
         last_due = last_due.max(Some(due));
     }

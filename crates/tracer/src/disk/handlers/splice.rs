@@ -66,7 +66,7 @@ pub(crate) fn copy(
         && result > 0
         && target.open.syncs_write(0)
     {
-        return sync_written(call, storage, env, &target.open, range.start, result);
+        return sync_written(storage, env, &target.open, range.start, result);
     }
     Ok(return_or_restart(call, [&source, &target], remaining, result))
 }

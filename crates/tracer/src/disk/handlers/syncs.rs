@@ -2,18 +2,13 @@
 
 use std::ops::Range;
 
-use rustix::fs::Stat;
 use rustix::io::Errno;
 
 use super::arguments::open_file;
 use crate::disk::model::pages::WHOLE_FILE;
 use crate::disk::open_file::OpenFile;
 use crate::disk::{DiskEnv, Storage};
-use crate::kernel::ThreadPath;
 use crate::syscall::{CallResult, Outcome, Syscall};
-
-/// A program may sync files with ever new names, so the notes name only this many.
-const MAX_NAMED_FILES: usize = 20;
 
 const SYNC_RANGE_FLAGS: u32 =
     libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
@@ -25,7 +20,7 @@ pub(crate) fn fsync(call: &mut Syscall, storage: &mut Storage, env: &mut DiskEnv
     if !storage.has_disk(&file) {
         return Ok(Outcome::Run);
     }
-    let due = begin_sync(call, storage, env, &file, WHOLE_FILE)?;
+    let due = begin_sync(storage, env, &file, WHOLE_FILE)?;
     Ok(Outcome::WaitForDisk { result: 0, due })
 }
 
@@ -71,7 +66,6 @@ fn byte_range(offset: u64, length: u64) -> Option<Range<u64>> {
 
 /// Ends a synchronous write that began at the offset `start` and has returned `result`.
 pub(crate) fn sync_written(
-    call: &Syscall,
     storage: &mut Storage,
     env: &mut DiskEnv,
     file: &OpenFile,
@@ -81,13 +75,12 @@ pub(crate) fn sync_written(
     if result <= 0 || !storage.has_disk(file) {
         return Ok(Outcome::Return(result));
     }
-    let due = begin_sync(call, storage, env, file, start..start + result as u64)?;
+    let due = begin_sync(storage, env, file, start..start + result as u64)?;
     Ok(Outcome::WaitForDisk { result, due })
 }
 
 /// Begins to sync these bytes of a file, or a directory. Returns the true time of the end.
 pub(crate) fn begin_sync(
-    call: &Syscall,
     storage: &mut Storage,
     env: &mut DiskEnv,
     file: &OpenFile,
@@ -96,24 +89,5 @@ pub(crate) fn begin_sync(
     if file.take_sync_error() {
         return Err(Errno::IO);
     }
-    note_untracked_sync(call, storage, env, &file.stat, Some(file.fd));
     storage.sync_file(env, &file.stat, bytes, Some(file))
-}
-
-/// Reports the sync of a file that power cuts spare: the program may keep its data there.
-pub(crate) fn note_untracked_sync(
-    call: &Syscall,
-    storage: &mut Storage,
-    env: &mut DiskEnv,
-    stat: &Stat,
-    fd: Option<i32>,
-) {
-    if call.is_log(stat) || !storage.escapes_power_cuts(env, stat) {
-        return;
-    }
-    let name = match fd.and_then(|fd| ThreadPath::of_descriptor(call.tid, fd.into())) {
-        Some(file) if env.unmodelled.len() < MAX_NAMED_FILES => format!("`{}`", file.path.display()),
-        _ => "a file".into(),
-    };
-    env.unmodelled.note(call.node, format!("a sync of {name} outside its folder, where a power cut loses nothing"));
 }
