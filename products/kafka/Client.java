@@ -33,7 +33,7 @@ public final class Client {
     }
 
     public static void main(String[] arguments) throws Exception {
-        var settings = new Settings(arguments);
+        var settings = readSettings(arguments);
         if (List.of(arguments).contains("--teardown")) {
             tearDown(settings);
             return;
@@ -44,6 +44,21 @@ public final class Client {
             client.submit(line);
         }
         System.exit(0);
+    }
+
+    /** Exits if a setting is wrong. assize shows the end of the log, where a stack trace would hide the cause. */
+    private static Settings readSettings(String[] arguments) {
+        try {
+            var settings = new Settings(arguments);
+            settings.check();
+            return settings;
+        } catch (IllegalArgumentException | KafkaException error) {
+            for (Throwable cause = error; cause != null; cause = cause.getCause()) {
+                System.err.println(cause.getMessage());
+            }
+            System.exit(1);
+            throw error;
+        }
     }
 
     /** Hands an operation to the thread of its process, which prints the answer. */
@@ -157,12 +172,47 @@ public final class Client {
             } else if (name.startsWith("topic.")) {
                 ofTopics.put(name.substring("topic.".length()), value);
             } else if (List.of("group.id", "transactional.id", "bootstrap.servers").contains(name)) {
-                throw new IllegalArgumentException("`client.options` cannot have `" + name + "`: the run sets it");
+                throw refusal(name, "the run sets it");
+            } else if (name.equals("group.instance.id")) {
+                throw refusal(name, "the run has several consumers, which would fence each other");
+            } else if (name.equals("enable.auto.commit") && !value.equalsIgnoreCase("false")) {
+                throw refusal(name + "=" + value, "the workload commits offsets itself, so that it can check them");
+            } else if (name.equals("auto.offset.reset") && !value.equalsIgnoreCase("earliest")) {
+                throw refusal(name + "=" + value, "records that a new consumer skips would count as lost");
             } else if (ProducerConfig.configNames().contains(name) || ConsumerConfig.configNames().contains(name)) {
                 ofClients.put(name, value);
             } else {
                 throw new IllegalArgumentException("`client.options` has `" + name + "`, which Kafka does not know");
             }
+        }
+
+        private static IllegalArgumentException refusal(String setting, String reason) {
+            return new IllegalArgumentException("`client.options` cannot have `" + setting + "`: " + reason);
+        }
+
+        /** Kafka checks values and their combinations when a client is made. Its error names the setting. */
+        void check() {
+            // The built-in plans set only this, and should not pay for two more clients.
+            if (Set.of("acks").containsAll(ofClients.keySet())) {
+                return;
+            }
+            var session = new Session(this, 0);
+            session.thread.shutdownNow();
+            session.producer().close(Duration.ZERO);
+            session.consumer().close(Duration.ZERO);
+        }
+
+        /** A producer refuses a limit that is shorter than one attempt. */
+        int deliveryMillis() {
+            int attemptMillis = Integer.parseInt(with(Map.of()).get("request.timeout.ms").toString());
+            int lingerMillis = Integer.parseInt(ofClients.getOrDefault("linger.ms", 5).toString());
+            return Math.max((int) callLimit().toMillis(), attemptMillis + lingerMillis);
+        }
+
+        /** An admin client and a consumer need a limit that is at least as long as one attempt. */
+        int apiMillis(Duration limit) {
+            int attemptMillis = Integer.parseInt(ofClients.getOrDefault("request.timeout.ms", 0).toString());
+            return Math.max((int) limit.toMillis(), attemptMillis);
         }
 
         String topicStem() {
@@ -204,7 +254,7 @@ public final class Client {
         }
 
         Map<String, Object> ofAdmin(Duration limit) {
-            return with(Map.of("default.api.timeout.ms", (int) limit.toMillis()));
+            return with(Map.of("default.api.timeout.ms", apiMillis(limit)));
         }
 
         synchronized Admin admin() {
@@ -618,7 +668,7 @@ public final class Client {
         private KafkaProducer<byte[], byte[]> newProducer(Map<String, Object> more) {
             var defaults = new HashMap<>(more);
             defaults.put("max.block.ms", settings.callLimit().toMillis());
-            defaults.put("delivery.timeout.ms", (int) settings.callLimit().toMillis());
+            defaults.put("delivery.timeout.ms", settings.deliveryMillis());
             return new KafkaProducer<>(settings.with(defaults), new ByteArraySerializer(), new ByteArraySerializer());
         }
 
@@ -651,7 +701,7 @@ public final class Client {
             defaults.put("auto.offset.reset", "earliest");
             defaults.put("allow.auto.create.topics", false);
             defaults.put("max.poll.records", MAX_RECORDS);
-            defaults.put("default.api.timeout.ms", (int) settings.callLimit().toMillis());
+            defaults.put("default.api.timeout.ms", settings.apiMillis(settings.callLimit()));
             var bytes = new ByteArrayDeserializer();
             return new KafkaConsumer<>(settings.with(defaults), bytes, bytes);
         }

@@ -48,6 +48,18 @@ fn transactions_and_groups_outlast_the_kill_of_a_leader() {
 
 #[test]
 #[ignore = "takes minutes: cargo xtask accept kafka"]
+fn a_pasted_setting_works_or_is_refused_by_name() {
+    require_kafka!();
+    let bench = Bench::new();
+    let with =
+        |option: &str| run(&bench, "kafka", &["faults.at=[]", "phases.load=3s", &format!("client.options.{option}")]);
+    with("request_timeout_ms=30000").expect(0);
+    with("enable_auto_commit=true").refuses(69, &["cannot have `enable.auto.commit=true`"]);
+    with("compression_type=zip").refuses(69, &["compression.type"]);
+}
+
+#[test]
+#[ignore = "takes minutes: cargo xtask accept kafka"]
 fn each_variant_fails_and_its_control_passes() {
     require_kafka!();
     let bench = Bench::new();
