@@ -39,6 +39,7 @@ mod test_commands;
 
 pub use self::plan::{
     AcceptedGaps, AdminStep, FaultPolicy, OnlineCheck, PhaseSettings, RecoverySettings, RunPlan, UNTESTED_FIELD,
+    UNTRANSLATED_FIELD,
 };
 pub use backend::fault_support::{Unsupported, leave_out};
 pub use backend::interface::{
@@ -73,7 +74,6 @@ pub use faults::mechanism::{FaultMechanism, FaultMechanisms};
 pub use faults::scheduler::{FaultScheduler, POLL_INTERVAL};
 pub use reading::reader::{NAME_FIELD, PlanSource, PortablePlan};
 pub use reading::sessions::further_endpoints;
-pub use reading::text_file::TextFile;
 pub use reading::threads;
 pub use registry::{BackendKind, Registry};
 pub use run_folder::commit::GitCommit;

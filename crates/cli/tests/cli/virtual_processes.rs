@@ -63,14 +63,48 @@ fn a_test_command_has_our_home_folder_in_the_user_database() {
 }
 
 #[test]
-fn settings_without_their_usual_effect_get_a_warning() {
+fn a_program_in_the_path_of_the_plan_wins_over_an_installed_one() {
     testkit::require!(virtual time);
     let bench = Bench::new();
-    bench.write("sh", "");
+    std::os::unix::fs::symlink("/bin/sh", bench.path("date")).expect("a link");
     let path = format!("system.path=['{}']", bench.path(".").display());
-    let (output, _) = run("sleep 100", &[&path, "system.user=nobody"]);
+    let script = "date -c 'echo own build'; sleep 100";
+    bench.write("plan.toml", PLAN);
+    bench.write("node.sh", script);
+    bench.assize(&with_settings(&["run", "plan.toml"], &[&path])).expect(0);
+    let log = std::fs::read_to_string(bench.path("runs/latest/nodes/n1/log")).expect("a log");
+    assert!(log.contains("own build"), "{log}");
+}
+
+#[test]
+fn settings_without_their_usual_effect_get_a_warning() {
+    testkit::require!(virtual time);
+    let (output, _) = run("sleep 100", &["system.user=nobody"]);
     let output = output.expect(0);
     let text = output.out + &output.err;
-    assert!(text.contains("`PATH` comes before `system.path`"), "{text}");
     assert_eq!(text.contains("only root can run nodes as `nobody`"), !rustix::process::geteuid().is_root(), "{text}");
+}
+
+#[test]
+fn an_action_may_take_as_long_as_its_fault() {
+    testkit::require!(virtual time);
+    let replace = |lasts: &str| {
+        let fault = format!("faults.at=[{{ at = '1s', lasts = '{lasts}', kind = 'action', target = 'n1' }}]");
+        let action = "system.actions.replace=touch {dir}/out; sleep 25; rm {dir}/out";
+        let test = "tests.idle={ command = 'test ! -e {dir}/out', may_fail = true, pause = '1s' }";
+        let set = ["phases.load=35s", "recovery.timeout=2s", "system.ready=test ! -e {dir}/out", action, test, &fault];
+        run("sleep 1000", &set).0
+    };
+    replace("30s").expect(0);
+    replace("2s").expect(2).says(&["`replace` was cut off on n1"]);
+}
+
+#[test]
+fn a_full_disk_shows_no_free_space() {
+    testkit::require!(virtual time);
+    let script = "sleep 0.5; for _ in 1 2 3; do stat -f -c 'free %a' $1; sleep 1; done; sleep 100";
+    let fault = "faults.at=[{ at = '1s', lasts = '1s', kind = 'full-disk', target = 'n1' }]";
+    let (_, log) = run(script, &[fault, "system.settle=0s"]);
+    let is_full = log.lines().filter(|line| line.starts_with("free ")).map(|line| line == "free 0");
+    assert_eq!(Vec::from_iter(is_full), [false, true, false], "{log}");
 }
