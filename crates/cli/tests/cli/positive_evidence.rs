@@ -150,7 +150,7 @@ fn a_store_that_stays_read_only_did_not_recover() {
     assert_has(&results["reasons"][0], "did not recover: no write has succeeded since 1.");
     assert_has(&results["reasons"][0], "the store is read-only");
     assert_has(&results["problems"][0]["evidence"], "n1 | disk is sad");
-    run_stub(&bench, "register", "read-only", &["recovery.required=false"]).0.expect(0);
+    run_stub(&bench, "register", "read-only", &["recovery.required=false", "objectives.error_share=30%"]).0.expect(0);
 }
 
 #[test]
@@ -187,9 +187,12 @@ fn lost_commits_are_reported_even_if_the_model_allows_them() {
     let bench = bench();
     let weak = "objectives.model=read-committed";
     let (ended, results) = run_stub(&bench, "rw-register", "forgets", &[weak, SHORT]);
+    ended.expect(1);
+    assert_has(&results["reasons"], "objective missed: lost writes");
+    assert!(bench.assize(&["check", "runs/latest"]).expect(1).out.contains("acknowledged writes are lost"));
+    let (ended, results) = run_stub(&bench, "rw-register", "forgets", &[weak, SHORT, "objectives.lost_writes=any"]);
     ended.expect(0);
-    assert_has(&results["reasons"], "acknowledged writes are lost, which the checked model allows");
-    assert!(bench.assize(&["check", "runs/latest"]).expect(0).out.contains("acknowledged writes are lost"));
+    assert_has(&results["problems"], "acknowledged writes are lost");
     run_stub(&bench, "rw-register", "forgets", &[weak, SHORT, "objectives.lost_writes=0"]).0.expect(1);
     run_stub(&bench, "rw-register", "none", &[weak, "objectives.lost_writes=0"]).0.expect(0);
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use base::Time;
 use history::{ErrorKind, Operation};
 use measure::{Measurement, Objective, ObjectiveInputs, ObjectiveStatus, Outcomes, Span};
-use report::RunResults;
+use report::{RunResults, Verdict};
 
 use super::StoredRun;
 use super::lost_writes::LostWrites;
@@ -35,12 +35,14 @@ impl StoredRun {
         Some(EvaluatedObjective { objective, step: None, result })
     }
 
-    /// Keeps a run with too many errors from passing. It has no say in a run that does not pass
-    /// anyway, whose errors are usually a consequence of what is wrong.
+    /// Keeps a run with too many errors from passing. It has no say in a run that has another finding
+    /// against it, whose errors are usually a consequence of that.
     pub(super) fn check_usual_errors(&self, results: &mut RunResults, inputs: &ObjectiveInputs<'_>) {
         let is_bounded = self.plan.objectives.iter().any(|it| matches!(it, Objective::ErrorShare(_)));
-        // A script provokes errors on purpose, and judges them itself.
-        if results.exit_code != 0 || is_bounded || self.plan.system.driver_properties().has_script {
+        // A script provokes errors on purpose, and judges them itself. Moves skip the operations of calm times.
+        let is_meaningless = self.plan.system.driver_properties().has_script || !self.plan.moves.is_empty();
+        let has_other_reason = results.verdict == Verdict::Invalid || results.reasons.len() > results.untested.open().count();
+        if is_bounded || is_meaningless || (results.exit_code != 0 && has_other_reason) {
             return;
         }
         let measured = Measurement { outcomes: self.undisturbed_outcomes(inputs.measured), ..inputs.measured.clone() };

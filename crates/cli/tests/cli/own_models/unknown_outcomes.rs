@@ -40,7 +40,7 @@ fn neither_are_reads_that_raise() {
         seats_with(&[(read, &format!("{imports}{read}    if next(CALLS) % 4 == 1:\n        raise {error}('busy')\n"))])
     };
     is_unchecked(&raising("OSError"), &["phases.load=4s"], "tickets");
-    run_seats(&raising("Fail"), &["phases.load=4s"]).expect(0);
+    run_seats(&raising("Fail"), &["phases.load=4s", "objectives.error_share=15%"]).expect(0);
 }
 
 #[test]
