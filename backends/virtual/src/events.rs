@@ -92,6 +92,8 @@ pub(crate) struct EventWatcher {
     pub(crate) spared: Vec<NodeId>,
     /// The nodes that must not go down now, as by `faults.max_down`.
     pub(crate) protected: BTreeSet<NodeId>,
+    /// `None` until somebody asks for them.
+    changed_files: Option<BTreeSet<(NodeId, String)>>,
     /// The latest two calls on files of each thread. Equal calls in a row count once.
     recent_calls: BTreeMap<(ProgramId, i32), [String; 2]>,
     /// When each thread has logged, if that was its last event.
@@ -136,6 +138,7 @@ impl EventWatcher {
             return None;
         }
         let (node, subject) = (NodeId(event.node as u16), plan::secret::redact(event.subject));
+        self.note_changed_file(event, node, &subject);
         // Keep the number in a receiver's name, which a pattern would generalize.
         let pattern = if event.kind == EventKind::Send { format!("^{subject}$") } else { fault::pattern_of(&subject) };
         let context = if event.kind.is_file_call() { self.take_context(event, &pattern) } else { String::new() };
@@ -149,6 +152,22 @@ impl EventWatcher {
         }
         let timing = if hit.before { Breakpoint::Before } else { Breakpoint::After };
         Some((self.keep_hit(hit, event.at)?, timing))
+    }
+
+    /// The files that nodes have changed since the last call. The first call has none.
+    pub(crate) fn take_changed_files(&mut self) -> BTreeSet<(NodeId, String)> {
+        self.changed_files.replace(BTreeSet::new()).unwrap_or_default()
+    }
+
+    fn note_changed_file(&mut self, event: &NodeEvent<'_>, node: NodeId, path: &str) {
+        const MAX_FILES: usize = 1000;
+        let is_change = event.kind.is_file_call() && event.kind != EventKind::Fsync && !event.fails;
+        let Some(files) = self.changed_files.as_mut().filter(|_| is_change) else { return };
+        let file = (node, path.to_string());
+        let was_temporary = event.kind == EventKind::Unlink && files.remove(&file);
+        if !was_temporary && files.len() < MAX_FILES {
+            files.insert(file);
+        }
     }
 
     fn observe_call(&mut self, call: &CallMoment<'_>) -> Option<u32> {

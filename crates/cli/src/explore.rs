@@ -31,7 +31,7 @@ If the plan is such a saved failure, the search begins around it, which tests a 
 A test command after `--` needs no plan. It runs under other thread schedules, with threads held for a moment, until \
 it fails. With a Compose file or a plan before the `--`, the services are broken too.
 
-The exit code is 1 if a run has failed, 0 if most runs have passed, and 2 otherwise.
+The exit code is 1 if a run has failed, 0 if most runs have passed and all that was asked for was tested, and 2 otherwise.
 
 Examples:
   assize explore -- cargo test --lib

@@ -28,6 +28,9 @@ pub const EXTENSION: Extension = {
         let needs_hook = may_aim || !settings.restarts.is_empty() || settings.token_command.is_some();
         (needs_hook || settings.has_recording() || settings.is_virtual).then(|| settings.hook.start())
     });
-    extension.review = Some(|_, folder| Ok(record::review(folder)));
+    extension.review = Some(|settings, folder| {
+        let accepted = settings.get::<ApiSettings>().map(ApiSettings::accepted_untested).unwrap_or_default();
+        Ok(record::review(folder, &accepted))
+    });
     extension
 };

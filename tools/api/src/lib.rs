@@ -48,7 +48,7 @@ pub use fuzzing::replay_offline;
 pub use proposing::pairs::RequestPair;
 pub use proposing::refusals::read_refusal;
 pub use record::learning::LearningRecord;
-pub use record::ledger::{TestEnd, TestLedger, TestName, UntestedWrite};
+pub use record::ledger::{TestEnd, TestLedger, TestName};
 pub use record::restart::RestartOutcome;
 pub use record::suspect::ApiSuspect;
 pub use record::{ApiFinding, ApiRecord, CallHit};

@@ -15,7 +15,7 @@ pub(crate) mod suspect;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use report::{Check, Review, Verdict};
+use report::{Check, Review, UntestedList, Verdict};
 use runner::folder::Folder;
 use serde::{Deserialize, Serialize};
 
@@ -178,10 +178,6 @@ impl ApiRecord {
 
     /// The name of the check that is undecided while a run has suspects.
     pub const SUSPECTS_CHECK: &str = "suspects are confirmed";
-
-    /// The name of the check that is undecided if a test of a recording could not be sent or judged.
-    #[doc(hidden, alias = "internal")]
-    pub const BLOCKED_CHECK: &str = "tests are possible";
 
     /// Adds the ends of another run's tests, and its suspects. That run may still go on: doing this twice
     /// changes nothing.
@@ -376,7 +372,8 @@ fn shortened(all: &BTreeSet<String>, count: usize) -> Option<String> {
     (!all.is_empty()).then(|| shown.join("; "))
 }
 
-pub(crate) fn review(folder: &Folder) -> Review {
+/// `accepted` is the list `untested` of the API file.
+pub(crate) fn review(folder: &Folder, accepted: &[String]) -> Review {
     let mut review = Review::default();
     let Some(record) = folder.read_json::<ApiRecord>(ApiRecord::FILE) else { return review };
     review.notes = [record.reach_lines(), record.lines()].concat();
@@ -390,12 +387,10 @@ pub(crate) fn review(folder: &Folder) -> Review {
         ..Check::default()
     }));
     if record.has_recording {
-        review.checks.extend(record.ledger.first_blocked().map(|write| Check {
-            model: ApiRecord::BLOCKED_CHECK.into(),
-            verdict: Verdict::Unknown,
-            reason: format!("`{}` was not tested: {}", write.name, write.reason.unwrap_or_default()),
-            ..Check::default()
-        }));
+        let mut untested = UntestedList::default();
+        untested.extend(record.ledger.untested());
+        untested.accept(accepted);
+        review.untested = untested.entries().to_vec();
     }
     review.checks.extend(record.never_worked.iter().next().map(|(name, why)| Check {
         model: "requests work alone".into(),

@@ -10,6 +10,7 @@
 //!
 //! An undo leaves the caches inside a process as they are. So a wrong state after an undo is only a
 //! *suspect*. It becomes a finding in a fresh run, where no undo comes before the trial.
+//! - `unseen_writes`: those whose requests or effects no trial would see.
 
 mod compared;
 pub(crate) mod learning;
@@ -20,5 +21,6 @@ mod quantities;
 pub(crate) mod replay;
 mod single_use;
 pub(crate) mod subject;
+mod unseen_writes;
 pub(crate) mod visits;
 mod watching;

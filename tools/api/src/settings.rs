@@ -207,6 +207,12 @@ impl ApiSettings {
             && self.file_text().is_some_and(|text| RecordingFile::parse("", text).is_ok_and(|it| !it.undo))
     }
 
+    /// The list `untested` of the API file of a recording.
+    pub fn accepted_untested(&self) -> Vec<String> {
+        let text = self.file_text().filter(|_| self.has_recording());
+        text.and_then(|text| RecordingFile::parse("", text).ok()).map(|file| file.untested).unwrap_or_default()
+    }
+
     /// The text of the API file, if the plan has one.
     pub fn file_text(&self) -> Option<&str> {
         if let ApiSource::File { text, .. } = &self.source { Some(text) } else { None }

@@ -12,6 +12,9 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use serde_json::json;
 
+const START: &str = "{\"log\":{";
+/// Follows `START` until the recording has ended in order. A full disk would leave no room to add it later.
+const CUT_SHORT: &str = "\"_cutShort\":true,";
 const END: &str = "\n]}}\n";
 
 pub(crate) struct HarFile {
@@ -53,12 +56,19 @@ impl HarFile {
         Ok(())
     }
 
+    /// Marks the file as complete.
+    pub fn finish(self) -> io::Result<()> {
+        let Some(visible) = &self.visible else { return Ok(()) };
+        let spaces = [b' '; CUT_SHORT.len()];
+        [visible, &self.hidden].iter().try_for_each(|copy| copy.write_all_at(&spaces, START.len() as u64))
+    }
+
     fn text_before_entry(&self) -> String {
         if self.offset > 0 {
             return ",\n".into();
         }
         let creator = json!({ "name": "assize", "version": base::release::description() });
-        format!("{{\"log\":{{\"version\":\"1.2\",\"creator\":{creator},\"entries\":[\n")
+        format!("{START}{CUT_SHORT}\"version\":\"1.2\",\"creator\":{creator},\"entries\":[\n")
     }
 
     fn swap_copies(&mut self) -> io::Result<()> {

@@ -31,6 +31,7 @@ struct RecordingState {
     /// `None` once the recording has ended.
     file: Option<HarFile>,
     max_bytes: usize,
+    is_cut_short: bool,
     counts: RecordingCounts,
     warnings: Vec<String>,
     /// The protocols that were passed on unread, each with its service.
@@ -62,7 +63,15 @@ impl Recording {
 
     /// Closes the file. Later requests still pass.
     pub fn finish(&self) {
-        lock(&self.0).file = None;
+        let mut state = lock(&self.0);
+        if let Some(file) = state.file.take() {
+            state.is_cut_short = file.finish().is_err();
+        }
+    }
+
+    /// Whether it has stopped before [`finish`](Self::finish). Its file then says so too.
+    pub fn is_cut_short(&self) -> bool {
+        lock(&self.0).is_cut_short
     }
 
     pub(crate) fn add(&self, exchange: &TappedExchange, service: &str, client_port: u16) {
@@ -99,6 +108,7 @@ impl RecordingState {
     fn append(&mut self, entry: &Value) -> bool {
         if let Err(reason) = self.try_append(&entry.to_string()) {
             self.file = None;
+            self.is_cut_short = true;
             self.warnings.push(format!("the recording has stopped, and lacks all later requests: {reason}"));
         }
         self.file.is_some()

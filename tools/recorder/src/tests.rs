@@ -69,3 +69,16 @@ fn the_file_is_always_valid_and_stops_at_its_limit() {
     assert_eq!(folder.path().read_dir().unwrap().count(), 1);
     assert!(Recording::create(&path, 2000).is_err(), "a finished recording stays");
 }
+
+#[test]
+fn the_file_says_whether_it_was_cut_short() {
+    for (requests, is_cut_short) in [(2, false), (9, true)] {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("walk.har");
+        let recording = Recording::create(&path, 2000).unwrap();
+        exchanges(&"GET / HTTP/1.1\n\n".repeat(requests), 1000).iter().for_each(|it| recording.add(it, "app", 1));
+        recording.finish();
+        let har: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+        assert_eq!([recording.is_cut_short(), har["log"]["_cutShort"] == true], [is_cut_short; 2]);
+    }
+}

@@ -65,6 +65,11 @@ impl ServiceSandbox for VirtualCluster<'_> {
     fn take_outside_hosts(&mut self) -> Vec<String> {
         self.shared.borrow_mut().world.world_mut().map(World::take_outside_hosts).unwrap_or_default()
     }
+
+    fn take_changed_files(&mut self) -> Vec<(String, String)> {
+        let files = self.shared.borrow().events.borrow_mut().take_changed_files();
+        files.into_iter().map(|(node, path)| (node.to_string(), path)).collect()
+    }
 }
 
 impl VirtualCluster<'_> {

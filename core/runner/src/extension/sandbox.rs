@@ -54,6 +54,11 @@ pub trait ServiceSandbox {
 
     /// The names and addresses outside the run that services have tried since the last call or reset.
     fn take_outside_hosts(&mut self) -> Vec<String>;
+
+    /// The files that services have changed since the last call, each after its service. The first call has none.
+    fn take_changed_files(&mut self) -> Vec<(String, String)> {
+        Vec::new()
+    }
 }
 
 /// How a service was started, and where it listens. It may hold secrets.

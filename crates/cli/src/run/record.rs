@@ -63,7 +63,7 @@ pub fn record(
     let is_interrupted = matches!(outcome, Err(RunError::Interrupted { .. })) && session.has_begun();
     // Ctrl-C is the normal end only if the user clicks.
     let has_ended_well = session.has_succeeded() || (words.is_empty() && stop.is_set());
-    let is_complete = has_ended_well && (outcome.is_ok() || is_interrupted);
+    let is_complete = has_ended_well && !recording.is_cut_short() && (outcome.is_ok() || is_interrupted);
     let file = if is_complete { har } else { draft };
     if counts.requests > 0 {
         let earlier = destination.finish(is_complete)?.map(|note| note + "\n").unwrap_or_default();
@@ -100,6 +100,10 @@ pub fn record(
             message += &format!("\nto search it all the same: {}", next_command("explore", target, file, &options.set));
         }
         return Err(Exit::Invalid.error(message));
+    }
+    // A search of the named file says itself what it lacks.
+    if recording.is_cut_short() && (next == AfterRecording::NameSearch || file != har) {
+        return Err(Exit::Unknown.error("the recording was cut short, so it lacks the later requests"));
     }
     if file != har {
         return Err(Exit::Interrupted.error("the command was interrupted, so the recording may be incomplete"));

@@ -183,7 +183,8 @@ fn a_search_saves_each_bug_once_and_can_excuse_it() {
     let search = ["explore", "plan.toml", "--openapi", &example("openapi.yaml"), "--times", "3"];
     bench.assize(&search).expect(1).says(&["1 distinct failure", "of the file's 11 writes"]);
     bench.assize(&["run", "runs/explore/latest/failures/1.toml"]).expect(1);
-    let known = ["explore.known=[{ kind = 'request-race', place = 'likes' }]", "explore.faults=[]"];
+    let known =
+        ["explore.known=[{ kind = 'request-race', place = 'likes' }]", "explore.faults=[]", "untested=['out-of-time']"];
     bench.assize(&with_settings(&search, &known)).expect(0).says(&["a known failure"]);
 }
 

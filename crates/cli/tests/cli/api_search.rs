@@ -101,7 +101,8 @@ fn a_saved_race_is_one_file_and_a_search_from_it_begins_with_its_pair() {
 
     let fixed = ["system.vars.options=fixed"];
     checkout.assize(&with_settings(&["run", SAVED], &fixed)).expect(0);
-    checkout.assize(&with_settings(&["explore", SAVED, "--jobs", "1", "--times", "3"], &fixed)).expect(0);
+    let search = ["explore", SAVED, "--jobs", "1", "--times", "3", "--set=untested=['out-of-time']"];
+    checkout.assize(&with_settings(&search, &fixed)).expect(0);
     let saved_pairs = Value::from(vec![vec!["paint", "hide"]; 5]);
     assert_eq!(drawn(&checkout, "api.pairs"), [Value::Null, saved_pairs.clone(), saved_pairs]);
     assert!(!has_learnt(&checkout));
@@ -192,7 +193,8 @@ fn a_saved_kill_of_a_container_leaves_a_request_half_done() {
 fn a_container_is_killed_unless_it_loses_its_objects_or_the_user_spares_it() {
     testkit::require!(virtual time);
     let Some((bench, _image)) = compose_project("spares", &[ENVS], "memory=carts") else { return };
-    let search = |more: &[&str]| search(&bench, "compose.yaml", "5", &[&ONLY_KILLS, more].concat());
+    let set = [&ONLY_KILLS[..], &["untested=['out-of-time']"]].concat();
+    let search = |more: &[&str]| search(&bench, "compose.yaml", "5", &[&set[..], more].concat());
     search(&[]).expect(0);
     assert!(kills_of_application(&bench) > 0);
     search(&["system.services=['db']"]).expect(0);

@@ -152,20 +152,21 @@ fn recorded_invoices() -> Bench {
 
 #[test]
 #[ignore = "slow: cargo xtask test"]
-fn a_search_passes_without_a_write_only_once_its_printed_line_accepts_that() {
+fn a_search_passes_without_a_write_only_once_its_api_file_accepts_that() {
     testkit::require!(virtual time);
     testkit::require!(&["pg_createcluster", "/usr/lib/python3/dist-packages/psycopg2"]);
     let bench = recorded_invoices();
     let line = r#"untested = ["POST /pay/?"]"#;
-    explore(&bench, "pays-outside", &["--jobs=1"]).expect(2).says(&[
+    let quick = ["--jobs=1", "--set=untested=['out-of-time']"];
+    explore(&bench, "pays-outside", &quick).expect(2).says(&[
         "undecided: `POST /pay/?` was not tested",
         "it needs an outside host",
-        line,
+        r#""POST /pay/?""#,
     ]);
     bench.write("api.toml", line);
-    explore(&bench, "pays-outside", &["--jobs=1", "--har=api.toml"])
+    explore(&bench, "pays-outside", &[&quick[..], &["--har=api.toml"]].concat())
         .expect(0)
-        .says(&["not tested, as the API file accepts: POST /pay/?"]);
+        .says(&["not tested, as the plan accepts: `POST /pay/?`"]);
 }
 
 #[test]
@@ -237,7 +238,7 @@ fn limits_visits_links_workers_and_caches_show_their_bugs_on_sqlite() {
 #[ignore = "slow: cargo xtask test"]
 fn the_correct_shop_passes_at_its_limits() {
     testkit::require!(virtual time);
-    let (_bench, output) = explore_shop("none", "--times=8", &[]);
+    let (_bench, output) = explore_shop("none", "--times=16", &[]);
     output.expect(0).says(&[
         "limit: one more `POST /pay` fits if `products.stock` of row 1 was lowered from 100 to 1",
         "limit: one more `POST /refunds` fits if it was sent once before",

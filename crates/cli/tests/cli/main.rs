@@ -113,6 +113,7 @@ mod saved_starts;
 mod scenarios;
 mod schema;
 mod search_depth;
+mod search_gaps;
 mod search_messages;
 mod servers;
 mod sessions;

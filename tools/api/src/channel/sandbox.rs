@@ -62,6 +62,11 @@ impl Sandbox {
         self.run(|sandbox| sandbox.take_outside_hosts()).await
     }
 
+    /// The files that services have changed since the last call, each after its service. The first call has none.
+    pub async fn take_changed_files(&self) -> Sent<Vec<(String, String)>> {
+        self.run(|sandbox| sandbox.take_changed_files()).await
+    }
+
     async fn run<T: Send + 'static>(&self, job: impl FnOnce(&mut dyn ServiceSandbox) -> T + Send + 'static) -> Sent<T> {
         let result = self.hook.run(&self.channel, |context| Some(job(context.commands.as_mut()?.as_sandbox()?)));
         Ok(result.await?.ok_or(NO_SANDBOX)?)

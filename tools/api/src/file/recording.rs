@@ -28,7 +28,7 @@ pub(crate) struct RecordingFile {
     pub ignore: Vec<String>,
     /// The keys of Redis that are compared, like `stock:?`.
     pub keys: Vec<String>,
-    /// The writes without whose tests a search may pass.
+    /// What may stay untested in a pass, as in the setting of a plan.
     pub untested: Vec<String>,
     /// How many keys without a time to live Redis has before the first step.
     pub first_keys: usize,

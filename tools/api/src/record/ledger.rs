@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use report::{Untested, UntestedKind};
 use serde::{Deserialize, Serialize};
 
 use crate::file::recording::{StepId, without_number};
 use crate::proposing::pairs::RequestPair;
+use crate::recording::source::REST_OF_RECORDING;
 
 /// A test, by the names of its operations or steps.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,25 +59,12 @@ pub struct TestLedger {
     /// The recorded writes for which no test can be planned, each with the reason.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     left_out: BTreeMap<String, String>,
-    /// The list `untested` of the API file.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    accepted: BTreeSet<String>,
+    /// Whether the recorder has stopped before the last request.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_cut_short: bool,
     /// The limits that were found or could not be tried, in words.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     limits: BTreeSet<String>,
-}
-
-/// A recorded write that was not tested, or not in every way.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
-#[doc(hidden, alias = "internal")]
-pub struct UntestedWrite {
-    /// As the list `untested` of an API file has it.
-    pub name: String,
-    /// Why, and what to do; `None` if it has had no turn.
-    pub reason: Option<String>,
-    /// Whether that list has it.
-    pub is_accepted: bool,
 }
 
 impl fmt::Display for TestName {
@@ -93,6 +82,22 @@ impl TestName {
         match names {
             [alone] => TestName::Faults(alone.clone()),
             _ => TestName::Race(names.to_vec()),
+        }
+    }
+
+    /// The same test without the numbers of its steps, so that its name also holds for a new recording.
+    pub fn without_numbers(&self) -> TestName {
+        match self {
+            TestName::Race(names) => TestName::Race(names.iter().map(|name| without_number(name).into()).collect()),
+            TestName::Faults(name) => TestName::Faults(without_number(name).into()),
+        }
+    }
+
+    /// The names of its operations or steps.
+    pub fn operations(&self) -> &[String] {
+        match self {
+            TestName::Race(names) => names,
+            TestName::Faults(name) => std::slice::from_ref(name),
         }
     }
 }
@@ -119,7 +124,7 @@ impl TestEnd {
 impl TestLedger {
     /// Whether it has no end and no write that is left out.
     pub fn is_empty(&self) -> bool {
-        self.ends.is_empty() && self.left_out.is_empty()
+        self.ends.is_empty() && self.left_out.is_empty() && !self.is_cut_short
     }
 
     /// `None` if the test has had no turn.
@@ -143,7 +148,7 @@ impl TestLedger {
         for (step, reason) in &other.left_out {
             self.leave_out(step, reason);
         }
-        self.accepted.extend(other.accepted.iter().cloned());
+        self.is_cut_short |= other.is_cut_short;
         self.limits.extend(other.limits.iter().cloned());
     }
 
@@ -156,22 +161,22 @@ impl TestLedger {
         self.limits.insert(description);
     }
 
-    /// What keeps a search with these pairs of a recording from passing, unless it is accepted: each write that
-    /// is left out, has a blocked test, or has had no judged race.
-    pub fn untested(&self, pairs: &[RequestPair]) -> Vec<UntestedWrite> {
-        let is_judged = |pair: &&RequestPair| self.end_of(&pair.test()).is_some_and(TestEnd::is_judged);
-        let index = |name: &String| StepId::from_name(name).map(|id| id.index);
-        let raced = BTreeSet::from_iter(pairs.iter().filter(is_judged).flat_map(|it| &it.operations).map(index));
-        let without_turn = pairs.iter().map(|pair| &pair.operations[0]).filter(|name| !raced.contains(&index(name)));
-        let with_reason = self.left_out.iter().chain(self.blocked()).map(|(step, reason)| (step, Some(reason)));
-        let mut seen = BTreeSet::new();
-        let all = with_reason.chain(without_turn.map(|step| (step, None)));
-        all.map(|(step, reason)| self.untested_write(step, reason)).filter(|it| seen.insert(it.name.clone())).collect()
+    /// The end of a recording that was cut short, and each write that is left out or has a blocked test.
+    pub fn untested(&self) -> Vec<Untested> {
+        const CUT_SHORT: &str = "the recorder has stopped early, because the disk was full, the file had reached \
+            its limit, or assize was killed. Record it again";
+        let cut = Untested::new(UntestedKind::CutRecording, REST_OF_RECORDING, CUT_SHORT);
+        let writes = self.left_out.iter().chain(self.blocked()).map(|(step, reason)| unjudged_write(step, reason));
+        self.is_cut_short.then_some(cut).into_iter().chain(writes).collect()
     }
 
-    /// The first blocked test that the API file does not accept.
-    pub(crate) fn first_blocked(&self) -> Option<UntestedWrite> {
-        self.blocked().map(|(step, reason)| self.untested_write(step, Some(reason))).find(|it| !it.is_accepted)
+    /// The recorded writes whose races have all had their turn, and of which none was judged.
+    pub fn never_raced(&self, pairs: &[RequestPair]) -> Vec<Untested> {
+        let may_be_judged = |pair: &&RequestPair| self.end_of(&pair.test()).is_none_or(TestEnd::is_judged);
+        let index = |name: &String| StepId::from_name(name).map(|id| id.index);
+        let raced = BTreeSet::from_iter(pairs.iter().filter(may_be_judged).flat_map(|it| &it.operations).map(index));
+        let others = pairs.iter().map(|pair| &pair.operations[0]).filter(|name| !raced.contains(&index(name)));
+        others.map(|step| unjudged_write(step, "none of its races could be compared with serial runs")).collect()
     }
 
     /// Keeps an earlier reason.
@@ -179,8 +184,8 @@ impl TestLedger {
         self.left_out.entry(step.into()).or_insert_with(|| reason.into());
     }
 
-    pub(crate) fn accept(&mut self, names: &[String]) {
-        self.accepted.extend(names.iter().cloned());
+    pub(crate) fn mark_cut_short(&mut self) {
+        self.is_cut_short = true;
     }
 
     fn add_named(&mut self, test: String, end: TestEnd) {
@@ -196,11 +201,10 @@ impl TestLedger {
             _ => None,
         })
     }
+}
 
-    fn untested_write(&self, step: &str, reason: Option<&String>) -> UntestedWrite {
-        let name = without_number(step).to_string();
-        UntestedWrite { is_accepted: self.accepted.contains(&name), name, reason: reason.cloned() }
-    }
+fn unjudged_write(step: &str, reason: &str) -> Untested {
+    Untested::new(UntestedKind::UnjudgedWrite, without_number(step), reason)
 }
 
 #[cfg(test)]
@@ -208,30 +212,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_write_is_untested_until_it_has_a_judged_race_and_no_blocked_test() {
-        let pair = |names: [&str; 2]| RequestPair { operations: names.map(String::from).into(), ..Default::default() };
+    fn a_write_is_untested_while_it_is_left_out_or_has_a_blocked_test() {
         let second_user = "2 POST /buy by a second user";
-        let pairs = [["1 POST /join"; 2], ["2 POST /buy"; 2], ["2 POST /buy", second_user]].map(pair);
+        let race = TestName::Race(vec!["2 POST /buy".into(), second_user.into()]);
         let untested = |ledger: &TestLedger| {
-            let open = ledger.untested(&pairs).into_iter().filter(|it| !it.is_accepted);
-            Vec::from_iter(open.map(|it| format!("{}: {}", it.name, it.reason.unwrap_or("no turn".into()))))
+            Vec::from_iter(ledger.untested().iter().map(|it| format!("{}: {}", it.name, it.reason)))
         };
         let mut ledger = TestLedger::default();
-        ledger.add(&pairs[0].test(), TestEnd::Passed);
-        ledger.add(&TestName::Faults("2 POST /buy".into()), TestEnd::Passed);
-        assert_eq!(untested(&ledger), ["POST /buy: no turn"]);
-
-        ledger.add(&pairs[1].test(), TestEnd::Suspect);
-        ledger.add(&pairs[2].test(), TestEnd::Blocked { step: second_user.into(), reason: "403".into() });
+        ledger.add(&race, TestEnd::Blocked { step: second_user.into(), reason: "403".into() });
         ledger.leave_out("3 POST /pay", "an outside host");
         assert_eq!(untested(&ledger), ["POST /pay: an outside host", "POST /buy by a second user: 403"]);
 
         let mut later = TestLedger::default();
-        later.add(&pairs[2].test(), TestEnd::Passed);
-        later.add(&pairs[1].test(), TestEnd::Passed);
-        later.accept(&["POST /pay".into()]);
+        later.add(&race, TestEnd::Passed);
         ledger.merge(&later);
-        assert_eq!(untested(&ledger), [""; 0]);
-        assert_eq!(ledger.end_of(&pairs[1].test()), Some(&TestEnd::Suspect));
+        assert_eq!(untested(&ledger), ["POST /pay: an outside host"]);
+    }
+
+    #[test]
+    fn a_write_whose_races_are_all_impossible_is_untested() {
+        let pairs = [RequestPair { operations: vec!["1 POST /join".into(); 2], ..Default::default() }];
+        let mut ledger = TestLedger::default();
+        assert_eq!(ledger.never_raced(&pairs), []);
+        ledger.add(&pairs[0].test(), TestEnd::Impossible);
+        assert_eq!(ledger.never_raced(&pairs)[0].name, "POST /join");
+    }
+
+    #[test]
+    fn the_ledger_of_an_earlier_release_opens() {
+        let stored = r#"{"ends": {}, "left_out": {"3 POST /pay": "why"}, "accepted": ["POST /pay"]}"#;
+        assert_eq!(serde_json::from_str::<TestLedger>(stored).unwrap().untested()[0].name, "POST /pay");
     }
 }

@@ -30,8 +30,6 @@ pub(crate) struct ReplaySummary {
     pub outside_hosts: BTreeMap<String, String>,
     /// Where the browser has sent requests that are left out.
     pub foreign_origins: BTreeSet<String>,
-    /// Like `WebSocket to app:8000`.
-    pub unread_connections: BTreeSet<String>,
     pub secure_origins: BTreeSet<String>,
 }
 
@@ -45,13 +43,12 @@ impl ReplaySummary {
         }
         lines.extend(self.first_failure.iter().cloned());
         lines.extend(listed("further writes that do not replay", self.failing.iter().skip(1)));
-        lines.extend(listed("not tested, because they change nothing that is compared", self.without_effect.iter()));
+        lines.extend(listed("these change nothing that is compared", self.without_effect.iter()));
         let outside = self.outside_hosts.iter().take(MAX_LISTED);
         lines.extend(
             outside.map(|(host, step)| format!("step {step} needs an outside host, which it cannot reach: {host}")),
         );
         lines.extend(listed("left out: the requests to other hosts", self.foreign_origins.iter()));
-        lines.extend(listed("left out, with any writes in them", self.unread_connections.iter()));
         lines.extend(listed("replayed without TLS and HTTP/2", self.secure_origins.iter()));
         lines.extend(self.store_problems.iter().cloned());
         lines.push(listed("state", self.stores.iter()).unwrap_or(STARTS_ANEW.into()));

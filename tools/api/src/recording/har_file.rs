@@ -8,6 +8,11 @@ use import::{MAX_INPUT_BYTES, RecordedTraffic, RecordedVisit};
 use runner::TextFile;
 use zip::ZipArchive;
 
+use super::source::REST_OF_RECORDING;
+
+/// Our recorder removes this key when it ends in order. Inside a string, its quotes would be escaped.
+const CUT_SHORT_KEY: &str = "\"_cutShort\"";
+
 /// How many more bytes a recording may have, unpacked; `None` once it has too many.
 struct ByteBudget(Option<usize>);
 
@@ -16,7 +21,11 @@ type Parser<'a, T> = &'a dyn Fn(&str, &mut dyn FnMut(&str) -> Option<Vec<u8>>) -
 type Parsed<T> = Result<T, import::ImportError>;
 
 pub(super) fn read(file: &str) -> Result<RecordedTraffic, String> {
-    let traffic = parse(file, &import::read_traffic)?;
+    let traffic = parse(file, &|text, attachment| {
+        let mut traffic = import::read_traffic(text, attachment)?;
+        traffic.left_out.extend(text.contains(CUT_SHORT_KEY).then(|| REST_OF_RECORDING.into()));
+        Ok(traffic)
+    })?;
     if traffic.exchanges.iter().all(|it| it.is_foreign) {
         return Err(format!("`{file}` has no request that a server has answered, beside images, styles and scripts"));
     }
@@ -105,6 +114,22 @@ mod tests {
             let exchange = read(har.to_str().unwrap()).unwrap().exchanges.remove(0);
             assert_eq!((&exchange.body[..], exchange.lacks_body), (expected.as_bytes(), expected.is_empty()));
         }
+    }
+
+    #[test]
+    fn only_a_socket_that_may_have_carried_a_write_to_the_application_is_left_out() {
+        let left_out = |url: &str, messages: serde_json::Value| {
+            let buy =
+                json!({"request": {"method": "POST", "url": "http://www.shop.test/buy"}, "response": {"status": 200}});
+            let request = json!({"method": "GET", "url": url});
+            let socket = json!({"request": request, "response": {"status": 101}, "_webSocketMessages": messages});
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, json!({"log": {"entries": [buy, socket]}}).to_string()).unwrap();
+            read(file.path().to_str().unwrap()).unwrap().left_out.len()
+        };
+        assert_eq!(left_out("ws://live.shop.test/", json!([{"type": "send"}])), 1);
+        assert_eq!(left_out("ws://live.shop.test/", json!([{"type": "receive"}])), 0);
+        assert_eq!(left_out("wss://chat.other.test/", json!([{"type": "send"}])), 0);
     }
 
     #[test]

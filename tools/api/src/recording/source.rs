@@ -18,6 +18,8 @@ use crate::text::path_shape;
 mod test_spans;
 mod users;
 
+/// Stands among what is left out of a recording that was cut short.
+pub(crate) const REST_OF_RECORDING: &str = "the rest of the recording";
 /// Five requests a second for an hour, beside the assets.
 const MAX_STEPS: usize = 20_000;
 /// These belong to the recorded connection, or are made anew.
@@ -33,7 +35,7 @@ pub(crate) struct Recording {
     pub foreign: Vec<RecordedExchange>,
     /// All values that the steps send.
     pub values: Arc<BTreeSet<String>>,
-    /// The connections that have no steps, like `WebSocket to app:8000`.
+    /// The connections that have no steps, like `WebSocket to app:8000`, and perhaps [`REST_OF_RECORDING`].
     pub left_out: BTreeSet<String>,
     /// The origins of steps that were recorded with TLS.
     pub secure_origins: BTreeSet<String>,

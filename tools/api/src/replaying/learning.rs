@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use calls::{CallKind, CallProtocol};
 use import::RecordedExchange;
-use runner::calls::CallRecord;
 
 use super::compared::{Behaviour, StepKind};
 use super::replay::Replay;
+use super::unseen_writes::{self, is_without_effect};
 use super::watching::{self, WatchedReplay, WatchedStep};
 use super::{ownership, quantities, single_use};
 use crate::abort::{Sent, attempt};
@@ -61,7 +60,7 @@ pub(crate) async fn learn(replay: &mut Replay, keeps_ignored: bool, ledger: &mut
         quantities::assign(replay, watched).await?;
     }
     leave_out(replay, watched, ledger);
-    leave_out_unseen_writes(replay, &whole, ledger);
+    unseen_writes::leave_out(replay, &whole, ledger).await?;
     promote_refused_edits(replay).await?;
     Ok(summary(replay, watched))
 }
@@ -108,7 +107,8 @@ fn lag(replay: &Replay, watched: &WatchedReplay, index: usize) -> Duration {
     let is_idle = |name: &String| watched.idle.calls.iter().any(|call| call.name == *name);
     let [at_once, soon] = &step.early_changes;
     let [at_once, soon, last] = [at_once, soon, &step.activity.changes].map(|it| replay.row_reader().observation(it));
-    if soon != last || !step.later_deliveries.iter().all(is_idle) {
+    let mut later_deliveries = step.later_calls.iter().filter_map(OutgoingCall::from_record);
+    if soon != last || !later_deliveries.all(|call| is_idle(&call.name)) {
         watching::time_for_workers(replay, index)
     } else if at_once != soon {
         replay.settle * 3 / 10
@@ -304,40 +304,6 @@ fn leave_out(replay: &Replay, watched: &[WatchedStep], ledger: &mut TestLedger) 
     }
 }
 
-/// Those that change no row, but may write to a service whose state is not compared, such as MongoDB.
-fn leave_out_unseen_writes(replay: &Replay, watched: &WatchedReplay, ledger: &mut TestLedger) {
-    let all_calls = watched.steps.iter().flat_map(|step| &step.activity.calls);
-    // A service that calls others is a part of the application.
-    let known = BTreeSet::from_iter(all_calls.map(|call| &call.from).chain(replay.stores.services()));
-    let may_write = |call: &&CallRecord| {
-        let is_write = call.protocol == CallProtocol::Turns || call.kind == CallKind::Write;
-        let is_unjournalled = replay.stores.skipped_tables().iter().any(|table| names_table(call, table));
-        let is_known = known.contains(&call.to) || replay.sqlite_nodes.contains(&call.to);
-        (is_write && !is_known) || (is_unjournalled && call.kind != CallKind::Read)
-    };
-    for (index, (step, recorded)) in watched.steps.iter().zip(&replay.recording.steps).enumerate() {
-        if is_without_effect(replay, index)
-            && step.activity.changes.is_empty()
-            && let Some(CallRecord { to, .. }) = watched.own_calls(step).find(may_write)
-        {
-            let reason = format!(
-                "it changes no rows, and calls `{to}`, whose state is not compared. With `undo = false` in the API \
-                 file, the recorded pages are"
-            );
-            ledger.leave_out(&recorded.name, &reason);
-        }
-    }
-}
-
-/// Whether a step looks like a write, is no login, and changes nothing that is compared.
-fn is_without_effect(replay: &Replay, index: usize) -> bool {
-    let step = &replay.recording.steps[index];
-    let looks_like_write = !step.is_read && step.response.status < 400;
-    let learnt = replay.file.step(index);
-    let is_untested = learnt.role == StepRole::Setup && !learnt.is_single_use;
-    looks_like_write && is_untested && !step.has_password && !step.is_logout()
-}
-
 fn is_write_to_project(exchange: &RecordedExchange, own_host: &str) -> bool {
     is_local(&exchange.origin, own_host)
         && exchange.status < 400
@@ -377,7 +343,6 @@ fn summary(replay: &Replay, watched: &[WatchedStep]) -> ReplaySummary {
         ignored: file.ignore.clone(),
         keys: file.keys.clone(),
         has_second_user: file.writes().any(|index| file.step(index).is_repeated),
-        unread_connections: recording.left_out.clone(),
         secure_origins: recording.secure_origins.clone(),
         outside_hosts,
         foreign_origins: recording.foreign.iter().map(|exchange| exchange.origin.clone()).collect(),

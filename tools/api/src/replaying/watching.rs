@@ -10,7 +10,6 @@ use crate::abort::Sent;
 use crate::engine::LINGER;
 use crate::file::recording::{StepId, StepRole};
 use crate::judging::bookkeeping::is_named_like_bookkeeping;
-use crate::judging::outgoing::OutgoingCall;
 
 pub(super) struct WatchedReplay {
     /// What the system does without any request.
@@ -26,6 +25,8 @@ pub(super) struct Activity {
     /// Of a step, only those until its response.
     pub calls: Vec<CallRecord>,
     pub outside_hosts: Vec<String>,
+    /// Each after its service.
+    pub changed_files: Vec<(String, String)>,
 }
 
 pub(super) struct WatchedStep {
@@ -33,8 +34,8 @@ pub(super) struct WatchedStep {
     pub activity: Activity,
     /// The changed rows right after the response, and a tenth of `api.settle` later.
     pub early_changes: [Vec<RowChange>; 2],
-    /// The names of the HTTP writes between the services after its response.
-    pub later_deliveries: Vec<String>,
+    /// The calls between the services after its response.
+    pub later_calls: Vec<CallRecord>,
 }
 
 impl WatchedReplay {
@@ -46,7 +47,9 @@ impl WatchedReplay {
 
 /// Fills in which steps the replay needs, and for what.
 pub(super) async fn watch(replay: &mut Replay) -> Sent<WatchedReplay> {
-    let (mark, start) = (replay.mark().await?, replay.channel.now());
+    let mark = replay.mark().await?;
+    replay.sandbox.take_changed_files().await?;
+    let start = replay.channel.now();
     replay.channel.sleep(replay.settle).await?;
     let calls = replay.calls.since(start).await?.unwrap_or_default();
     let idle = activity(replay, mark.as_ref(), calls, None).await?;
@@ -95,8 +98,7 @@ async fn watch_step(replay: &mut Replay, index: usize) -> Sent<WatchedStep> {
     }
     replay.file.step_mut(index).needs = Vec::from_iter(outcome.sent.sources.iter().copied());
     outcome.sent.sources.iter().for_each(|source| replay.file.step_mut(*source).role = StepRole::Setup);
-    let later_deliveries = later_calls.iter().filter_map(OutgoingCall::from_record).map(|call| call.name).collect();
-    Ok(WatchedStep { outcome, activity, early_changes: [at_once, soon], later_deliveries })
+    Ok(WatchedStep { outcome, activity, early_changes: [at_once, soon], later_calls })
 }
 
 /// How long the rows are watched after a write. A job that the client has polled gets all its time.
@@ -116,5 +118,7 @@ async fn activity(
         None => replay.changes(since).await?,
     };
     let key_changes = replay.key_changes(since).await?;
-    Ok(Activity { changes, key_changes, calls, outside_hosts: replay.sandbox.take_outside_hosts().await? })
+    let outside_hosts = replay.sandbox.take_outside_hosts().await?;
+    let changed_files = replay.sandbox.take_changed_files().await?;
+    Ok(Activity { changes, key_changes, calls, outside_hosts, changed_files })
 }

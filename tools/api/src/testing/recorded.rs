@@ -64,7 +64,6 @@ async fn prepare(session: &mut ApiSession) -> Sent<(Replay, Vec<PlannedTest>)> {
     session.app.client.settings.headers.push(format!("Host: {host}"));
     let keeps_ignored = given.as_ref().is_some_and(RecordingFile::has_ignore_list);
     let file = given.unwrap_or(RecordingFile { undo: true, ..RecordingFile::default() });
-    session.record.ledger.accept(&file.untested);
     let mut replay = Replay::open(&session.settings, &session.channel, recording, file).await?;
     if session.settings.learns {
         learn(session, &mut replay, keeps_ignored).await?;

@@ -36,6 +36,11 @@ impl TriedKinds {
         }
     }
 
+    /// Whether it has had all its turns without any effect.
+    pub(crate) fn has_given_up(&self, kind: Kind) -> bool {
+        self.0.get(kind).is_some_and(|tries| !tries.has_had_effect && tries.ended >= MAX_MISSES)
+    }
+
     /// Also true while a case with this kind is running.
     pub(crate) fn contains(&self, kind: Kind) -> bool {
         let Some(tries) = self.0.get(kind) else { return false };

@@ -1,6 +1,7 @@
 //! What a search hands to its user.
 //!
 //! - `summary`: the result, as JSON and as lines. `page` shows it, with a `service_map` and the tried `calls`.
+//! - `untested`: what it was asked for and has not tested.
 //! - `failure`: one bug, with its saved plan and its `bug_report`.
 //! - `test_command`: what both say about the threads of tests.
 
@@ -16,3 +17,4 @@ mod recording;
 mod service_map;
 pub(crate) mod summary;
 pub(crate) mod test_command;
+pub(crate) mod untested;

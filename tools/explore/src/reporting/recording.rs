@@ -1,17 +1,17 @@
-//! What a search from a recording has tested and what not, from its ledger.
+//! What a search from a recording has tested, from its ledger.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_workload::{TestEnd, TestLedger, TestName, UntestedWrite};
+use api_workload::{TestEnd, TestLedger, TestName};
 use serde::Serialize;
 
 use crate::coverage::Coverage;
 use crate::reporting::summary::{counted, listed};
 use crate::space::BasePlan;
+use crate::strategies::request_calls;
 use crate::trial::Trial;
 
 const MAX_LISTED: usize = 8;
-const NO_TURN: &str = "it has had no turn. Search for longer, or go on with `--resume`";
 
 #[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct RecordingSummary {
@@ -23,8 +23,6 @@ pub(crate) struct RecordingSummary {
     /// What was wrong in the trials that were legal when they were sent anew.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     cleared_suspects: BTreeSet<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    untested_writes: Vec<UntestedWrite>,
     /// Those that were found, each with how it was reached.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     limits: Vec<String>,
@@ -46,19 +44,17 @@ impl RecordingSummary {
                 cleared_suspects.insert(format!("step {test} with wrong {wrong}"));
             }
         }
-        let mut ledger = coverage.api_ledger.clone();
-        coverage.suspects.settle(&mut ledger);
-        trials.iter().for_each(|trial| block_unfinished_tests(trial, &mut ledger));
+        let ledger = settled_ledger(trials, coverage);
         let races = Vec::from_iter(plan.api_pairs.iter().map(|pair| pair.test()));
-        let faults = Vec::from_iter(plan.api_writes.iter().cloned().map(TestName::Faults));
+        let faults =
+            Vec::from_iter(request_calls::planned_writes(plan, coverage).into_iter().cloned().map(TestName::Faults));
         let mut count_lines = vec![count_line(&ledger, &races, "pairs")];
-        count_lines.extend((!plan.kinds.is_empty()).then(|| count_line(&ledger, &faults, "writes with faults")));
+        count_lines.extend((!faults.is_empty()).then(|| count_line(&ledger, &faults, "writes with faults")));
         RecordingSummary {
             limits: ledger.limits().map(String::from).collect(),
             open_suspects: coverage.suspects.undecided(),
             open_descriptions: coverage.suspects.undecided_descriptions(),
             cleared_suspects,
-            untested_writes: ledger.untested(&plan.api_pairs),
             test_ends: ledger.ends().map(|(test, end)| (test.into(), end.clone())).collect(),
             count_lines,
         }
@@ -66,24 +62,8 @@ impl RecordingSummary {
 
     /// Why the search cannot pass, for its headline.
     pub(crate) fn obstacle(&self) -> Option<String> {
-        if !self.open_descriptions.is_empty() {
-            let suspects = counted(self.open_descriptions.len(), "suspect");
-            return Some(format!("{suspects} that no fresh run has decided"));
-        }
-        let first = self.unaccepted().next()?;
-        let others = match self.unaccepted().count() - 1 {
-            0 => " was".into(),
-            more => format!(" and {more} more of the recorded writes were"),
-        };
-        Some(format!("`{}`{others} not tested: {}", first.name, first.reason.as_deref().unwrap_or(NO_TURN)))
-    }
-
-    /// For the headline of a search that has found a bug, and may have ended there.
-    pub(crate) fn gaps(&self) -> Option<String> {
-        match self.unaccepted().filter(|write| write.reason.is_some()).count() {
-            0 => None,
-            count => Some(format!("{} could not be tested in every way", counted(count, "recorded write"))),
-        }
+        let count = self.open_descriptions.len();
+        (count > 0).then(|| format!("{} that no fresh run has decided", counted(count, "suspect")))
     }
 
     pub(crate) fn lines(&self) -> Vec<String> {
@@ -91,33 +71,26 @@ impl RecordingSummary {
         lines.extend(self.limits.iter().take(MAX_LISTED).map(|limit| format!("limit: {limit}")));
         lines.extend(self.cleared_suspects.iter().map(|it| format!("did not come again in a fresh run: {it}")));
         lines.extend(self.open_descriptions.iter().map(|it| format!("suspect, which `--resume` tries first: {it}")));
-        let blocked = self.unaccepted().filter_map(|write| Some((&write.name, write.reason.as_ref()?)));
-        lines.extend(blocked.take(MAX_LISTED).map(|(name, reason)| format!("not tested: `{name}`: {reason}")));
-        let without_turn = self.unaccepted().filter(|write| write.reason.is_none());
-        lines.extend(listed("no turn yet", without_turn.map(|write| write.name.clone())));
-        let accepted = self.untested_writes.iter().filter(|write| write.is_accepted);
-        lines.extend(listed("not tested, as the API file accepts", accepted.map(|write| write.name.clone())));
-        if self.gaps().is_some() {
-            let all = self.untested_writes.iter().filter(|write| write.is_accepted || write.reason.is_some());
-            let names = Vec::from_iter(all.map(|write| write.name.clone()));
-            lines.extend(lines_that_accept(&names));
-        }
         lines
     }
+}
 
-    fn unaccepted(&self) -> impl Iterator<Item = &UntestedWrite> {
-        self.untested_writes.iter().filter(|write| !write.is_accepted)
-    }
+/// The ledger of all runs, with what the fresh runs have shown and with the tests that have broken off.
+pub(super) fn settled_ledger(trials: &[Trial], coverage: &Coverage) -> TestLedger {
+    let mut ledger = coverage.api_ledger.clone();
+    coverage.suspects.settle(&mut ledger);
+    trials.iter().for_each(|trial| block_unfinished_tests(trial, &mut ledger));
+    ledger
 }
 
 /// A test whose run has broken off has had its turn, and may itself have broken the system.
 fn block_unfinished_tests(trial: &Trial, ledger: &mut TestLedger) {
     let Some(why) = trial.undecided_reason() else { return };
-    for steps in trial.case.tests() {
-        let test = TestName::from_steps(&steps);
+    let races = trial.case.pairs().into_iter().map(TestName::Race);
+    for test in races.chain(trial.case.broken_operations().into_iter().map(TestName::Faults)) {
         if ledger.end_of(&test).is_none() {
             let reason = format!("its run has had no verdict: {why}");
-            ledger.add(&test, TestEnd::Blocked { step: steps[0].clone(), reason });
+            ledger.add(&test, TestEnd::Blocked { step: test.operations()[0].clone(), reason });
         }
     }
 }
@@ -137,16 +110,4 @@ fn count_line(ledger: &TestLedger, tests: &[TestName], noun: &str) -> String {
     let tested = format!("tested {} of {} {noun}", tests.len() - others.values().sum::<usize>(), tests.len());
     let others = listed("the others", others.iter().map(|(why, count)| format!("{count} {why}")));
     Vec::from_iter([tested].into_iter().chain(others)).join("; ")
-}
-
-/// A terminal cuts a long line off, so then each name has its own.
-fn lines_that_accept(names: &[String]) -> Vec<String> {
-    const MAX_LINE_BYTES: usize = 300;
-    let advice = |what: &str| format!("to accept that, save {what} as `api.toml`, and add `--har api.toml`:");
-    let line = format!("  untested = {}", plan::toml_text::list(names));
-    if line.len() <= MAX_LINE_BYTES {
-        return vec![advice("this line"), line];
-    }
-    let items = names.iter().map(|name| format!("    {},", plan::toml_text::string(name)));
-    [advice("these lines"), "  untested = [".into()].into_iter().chain(items).chain(["  ]".into()]).collect()
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use api_workload::{ApiFinding, ApiRecord};
+use report::{UntestedList, Verdict};
 use run_index::SearchProgress;
 use runner::folder::short_path;
 use serde::Serialize;
@@ -17,6 +18,7 @@ use crate::reporting::failure::Failure;
 use crate::reporting::moves::MoveSummary;
 use crate::reporting::recording::RecordingSummary;
 use crate::reporting::test_command::TestCommandSummary;
+use crate::reporting::untested;
 use crate::running::TrialRunner;
 use crate::space::BasePlan;
 use crate::space::role_names::RoleNames;
@@ -49,6 +51,8 @@ pub struct ExploreSummary {
     pub failed: usize,
     /// Each of them, once the search has ended.
     pub(crate) failed_runs: Vec<FailedRun>,
+    /// What was asked for and not tested, once the search has ended.
+    pub untested: UntestedList,
     /// How many runs had no verdict, by reason.
     pub undecided: BTreeMap<String, usize>,
     /// Each of those reasons as its first run has given it, with the real numbers.
@@ -141,7 +145,7 @@ pub struct ExploreSummary {
     pub failures: Vec<Failure>,
 }
 
-fn faults_by_kind(plan: &BasePlan, trials: &[Trial]) -> BTreeMap<String, usize> {
+pub(super) fn faults_by_kind(plan: &BasePlan, trials: &[Trial]) -> BTreeMap<String, usize> {
     let drawn = trials.iter().flat_map(|trial| trial.case.effective_faults()).map(|fault| fault.kind.to_string());
     let of_workload = trials.iter().flat_map(|trial| &trial.api_hits).map(|hit| hit.kind.clone());
     plan.kinds.iter().map(|kind| (kind.to_string(), 0)).chain(tally(drawn.chain(of_workload))).collect()
@@ -197,6 +201,7 @@ impl ExploreSummary {
             runs: trials.len(),
             passed: trials.iter().filter(|trial| trial.outcome == Outcome::Passed).count(),
             failed: trials.iter().filter(|trial| matches!(trial.outcome, Outcome::Failed(_))).count(),
+            untested: UntestedList::default(),
             undecided,
             first_reasons: trials.iter().rev().filter_map(reason_by_signature).collect(),
             warnings: tally(trials.iter().flat_map(|trial| trial.warnings.clone())),
@@ -268,6 +273,11 @@ impl ExploreSummary {
         self.verdict = self.verdict_name().into();
     }
 
+    pub(crate) fn add_untested(&mut self, untested: UntestedList) {
+        self.untested = untested;
+        self.verdict = self.verdict_name().into();
+    }
+
     /// A search cannot pass before it has ended.
     pub(crate) fn mark_unfinished(&mut self, progress: SearchProgress) {
         self.progress = Some(progress);
@@ -278,24 +288,25 @@ impl ExploreSummary {
         ["valid", "invalid", "unknown"][usize::from(self.exit_code())]
     }
 
-    /// 1 if a run failed. 0 if most runs passed and, unless the failure model is empty, some fault
-    /// had an effect. Otherwise 2, and also without a failover that the plan demands.
+    /// 1 if a run failed. 0 if most runs passed, all that was asked for was tested and, unless the failure
+    /// model is empty, some fault had an effect. Otherwise 2, and also without a failover that the plan demands.
     pub fn exit_code(&self) -> u8 {
+        self.untested.verdict(self.verdict_of_findings()).exit_code()
+    }
+
+    fn verdict_of_findings(&self) -> Verdict {
+        // The races of a recording need no fault.
+        let has_tested =
+            if self.has_recording { self.has_trials } else { self.faults > 0 || self.fault_kinds.is_empty() };
         match self.failed {
-            _ if self.tests.contradiction(self.passed, self.failed).is_some() => 2,
-            0 if self.progress.is_some() || !self.stop_reasons.is_empty() || self.failovers.is_missing() => 2,
-            0 if self.obstacle().is_some() || self.unrepeated_finding.is_some() => 2,
-            // Its races need no fault.
-            0 if self.has_recording => {
-                if self.have_most_passed() && self.has_trials {
-                    0
-                } else {
-                    2
-                }
+            _ if self.tests.contradiction(self.passed, self.failed).is_some() => Verdict::Unknown,
+            0 if self.progress.is_some() || !self.stop_reasons.is_empty() || self.failovers.is_missing() => {
+                Verdict::Unknown
             }
-            0 if self.have_most_passed() && (self.faults > 0 || self.fault_kinds.is_empty()) => 0,
-            0 => 2,
-            _ => 1,
+            0 if self.obstacle().is_some() || self.unrepeated_finding.is_some() => Verdict::Unknown,
+            0 if self.have_most_passed() && has_tested => Verdict::Valid,
+            0 => Verdict::Unknown,
+            _ => Verdict::Invalid,
         }
     }
 
@@ -311,7 +322,13 @@ impl ExploreSummary {
 
     /// The result in a few words.
     pub fn headline(&self) -> String {
-        let result = self.result();
+        let result = match self.untested.headline() {
+            Some(gaps) if self.verdict_of_findings() == Verdict::Valid => {
+                format!("undecided: {gaps}; {}", self.result())
+            }
+            Some(gaps) => format!("{}; {gaps}", self.result()),
+            None => self.result(),
+        };
         match self.warnings.len() {
             _ if self.progress.is_some() => format!("{result}; the search has not ended"),
             count @ 1.. if self.exit_code() == 0 => format!("{result}, but {}", counted(count, "warning")),
@@ -325,16 +342,13 @@ impl ExploreSummary {
             return format!("undecided after {runs}: {reason}");
         }
         let obstacle = self.obstacle().unwrap_or_default();
-        match self.exit_code() {
+        match self.verdict_of_findings().exit_code() {
             1 if self.tests.always_fails => {
                 format!("the command simply fails: it has passed under no schedule, in {runs}")
             }
             0 if !self.excused.is_empty() => format!("no new failure in {runs}"),
             0 => format!("no failure in {runs}"),
-            1 => {
-                let gaps = self.recording.gaps().map(|gaps| format!("; {gaps}")).unwrap_or_default();
-                format!("{} in {} of {runs}{gaps}", counted(self.failures.len(), "distinct failure"), self.failed)
-            }
+            1 => format!("{} in {} of {runs}", counted(self.failures.len(), "distinct failure"), self.failed),
             _ if !self.stop_reasons.is_empty() => "undecided: the plan has no verdict even without faults".into(),
             _ if self.progress.is_some() => format!("{runs} so far"),
             _ if self.unrepeated_finding.is_some() => "undecided: a failure while learning was not repeated".into(),
@@ -353,6 +367,7 @@ impl ExploreSummary {
         lines.extend(self.unrepeated_finding.iter().map(|finding| format!("seen only while learning: {finding}")));
         lines.extend(failed_runs::line(&self.failed_runs));
         lines.extend(self.reach.iter().cloned());
+        lines.extend(untested::lines(&self.untested));
         lines.extend(self.plan_warnings.iter().map(|warning| format!("warning: {warning}")));
         for (warning, runs) in &self.warnings {
             lines.push(format!("warning in {}: {warning}{}", counted(*runs, "run"), self.example(warning)));
@@ -369,7 +384,7 @@ impl ExploreSummary {
         lines.extend(self.moves.line());
         lines.extend(self.failovers.line());
         if !self.fault_kinds.is_empty() {
-            lines.extend(self.untested_lines());
+            lines.extend(self.lines_of_spared_parts());
         }
         lines.extend(self.calls.lines());
         lines.extend(self.failed_actions.iter().map(|error| format!("an action is hardly tested: {error}")));
@@ -398,7 +413,7 @@ impl ExploreSummary {
     }
 
     /// The nodes and links that have had no fault of their own.
-    fn untested_lines(&self) -> impl Iterator<Item = String> {
+    fn lines_of_spared_parts(&self) -> impl Iterator<Item = String> {
         let hit = || self.services.iter().filter(|part| !part.faults.is_empty());
         let has_hit_link = |node: &String| hit().any(|link| link.node == *node || link.from.as_ref() == Some(node));
         let untested = self.services.iter().filter(|part| part.faults.is_empty() && !part.is_of_clients());
@@ -551,14 +566,17 @@ mod tests {
         let mut plan = services("explore.faults = []");
         let headline = |plan: &BasePlan, broken: &Trial| {
             let trials = [passed.clone(), passed.clone(), broken.clone()];
-            ExploreSummary::new(plan, Path::new("."), &trials, &Coverage::default(), &[]).headline()
+            let mut summary = ExploreSummary::new(plan, Path::new("."), &trials, &Coverage::default(), &[]);
+            summary.add_untested(untested::collect(plan, &trials, &Coverage::default(), 1));
+            summary.headline()
         };
         let broken = Trial::new(Case::default(), Outcome::Error("it was killed".into()));
         assert_eq!(headline(&plan, &broken), "no failure in 3 runs");
 
         let mut with_faults = broken.clone();
         with_faults.case.set_broken_operations(&["buy".into()]);
-        assert_eq!(headline(&plan, &with_faults), "undecided: no run with faults has had a verdict: it was killed");
+        let expected = "undecided: no run with faults has had a verdict: it was killed; `buy` was not tested";
+        assert_eq!(headline(&plan, &with_faults), expected);
 
         let with_finding = Trial { api_findings: vec![Default::default()], ..broken.clone() };
         assert!(headline(&plan, &with_finding).starts_with("undecided: a run without a verdict has shown"));
@@ -566,7 +584,7 @@ mod tests {
         plan.has_recording = true;
         let mut with_pair = broken;
         with_pair.case.set_pairs(&[vec!["1 POST /buy".into(); 2]]);
-        assert!(headline(&plan, &with_pair).contains("`POST /buy` was not tested: its run has had no verdict"));
+        assert!(headline(&plan, &with_pair).contains("`POST /buy` was not tested"));
     }
 
     #[test]
@@ -576,7 +594,7 @@ mod tests {
         let mut summary = ExploreSummary::new(&services(""), Path::new("."), &[], &Coverage::default(), &[]);
         summary.services = vec![node("app"), node("db"), node("cache"), link];
         assert_eq!(
-            Vec::from_iter(summary.untested_lines()),
+            Vec::from_iter(summary.lines_of_spared_parts()),
             ["not yet crashed or paused, only their connections had faults: app, db", "no fault yet: cache"]
         );
     }

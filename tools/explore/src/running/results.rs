@@ -1,9 +1,9 @@
 //! Reads what a run has shown from its folder.
 
-use api_workload::{ApiRecord, TestEnd, TestName};
+use api_workload::{ApiRecord, TestName};
 use base::Time;
 use history::History;
-use report::{RunResults, Verdict};
+use report::{RunResults, UntestedKind, Verdict};
 use run::Folder;
 use run::record::{FaultRecord, RunRecord};
 use runner::MoveRecord;
@@ -76,9 +76,7 @@ pub(super) fn read_run(trial: &mut Trial, plan: &BasePlan, folder: &Folder) {
         1 => Outcome::Failed(symptoms::texts(&trial.signatures)),
         // The search decides on those itself.
         _ if has_only_open_tests(&results) => Outcome::Passed,
-        _ if plan.has_recording && results.reasons.len() == 1 && has_only_impossible_tests(&trial.case, folder) => {
-            Outcome::Passed
-        }
+        _ if plan.has_recording && has_no_judged_test(&trial.case, &results, folder) => Outcome::Passed,
         _ => Outcome::Undecided(results.reasons.first().cloned().unwrap_or_default()),
     };
     let end = folder.read_json("end.json").unwrap_or_default();
@@ -87,17 +85,24 @@ pub(super) fn read_run(trial: &mut Trial, plan: &BasePlan, folder: &Folder) {
 }
 
 fn has_only_open_tests(results: &RunResults) -> bool {
-    let is_for_search = |model: &str| [ApiRecord::SUSPECTS_CHECK, ApiRecord::BLOCKED_CHECK].contains(&model);
-    let count = results.checks.iter().filter(|check| is_for_search(&check.model)).count();
+    let count = reasons_of_ledger(results);
     count > 0 && results.reasons.len() == count
 }
 
+/// How many of its reasons are suspects, or entries that the list of the search has too.
+fn reasons_of_ledger(results: &RunResults) -> usize {
+    let kinds = [UntestedKind::UnjudgedWrite, UntestedKind::CutRecording];
+    let suspects = results.checks.iter().filter(|check| check.model == ApiRecord::SUSPECTS_CHECK).count();
+    suspects + results.untested.open().filter(|entry| kinds.contains(&entry.kind)).count()
+}
+
 /// Then it has had nothing to compare, and each of its tests has its end all the same.
-fn has_only_impossible_tests(case: &Case, folder: &Folder) -> bool {
+fn has_no_judged_test(case: &Case, results: &RunResults, folder: &Folder) -> bool {
     let record: ApiRecord = folder.read_json(ApiRecord::FILE).unwrap_or_default();
     let tests = case.tests();
-    !tests.is_empty()
-        && tests.iter().all(|it| record.ledger.end_of(&TestName::from_steps(it)) == Some(&TestEnd::Impossible))
+    let is_unjudged =
+        |steps: &Vec<String>| record.ledger.end_of(&TestName::from_steps(steps)).is_some_and(|end| !end.is_judged());
+    results.reasons.len() == 1 + reasons_of_ledger(results) && !tests.is_empty() && tests.iter().all(is_unjudged)
 }
 
 fn read_failures(trial: &mut Trial, results: &RunResults, load_start_ns: u64) {

@@ -218,6 +218,7 @@ impl<'a> Exploration<'a> {
         state.read_api_record(runner);
         let mut summary = state.summary(plan, folder);
         summary.add_api(runner);
+        summary.add_untested(state.untested(runner));
         summary.add_plain_run(self.passed_plain_run);
         summary.failed_runs = failed_runs::save(plan, folder, &state.trials, &failures)?;
         summary.failures = failures;

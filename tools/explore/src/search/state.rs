@@ -6,6 +6,7 @@ use std::io::Write;
 use std::path::Path;
 use std::time::Duration;
 
+use report::UntestedList;
 use run::RunError;
 use run_index::IndexedSearch;
 
@@ -14,6 +15,7 @@ use crate::coverage::Coverage;
 use crate::drawing::DrawContext;
 use crate::minimize::known::{RepeatRecord, excuse_known};
 use crate::reporting::summary::{ExploreSummary, reason_signature};
+use crate::reporting::untested;
 use crate::running::TrialRunner;
 use crate::running::first_run::SavedStartUse;
 use crate::search::scheduler::Scheduler;
@@ -135,6 +137,10 @@ impl SearchState {
 
     pub(super) fn summary(&self, plan: &BasePlan, folder: &Path) -> ExploreSummary {
         ExploreSummary::new(plan, folder, &self.trials, &self.coverage, &self.stop_reasons)
+    }
+
+    pub(super) fn untested(&self, runner: &TrialRunner<'_>) -> UntestedList {
+        untested::collect(runner.plan, &self.trials, &self.coverage, runner.cores.len())
     }
 
     /// Runs that share their data disturb each other, so their failures prove nothing.

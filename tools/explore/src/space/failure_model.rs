@@ -11,6 +11,8 @@ pub(super) struct FailureModel {
     pub kinds: Vec<Kind>,
     /// Those of them that are drawn only if one service turns out to use another.
     pub only_between_services: Vec<Kind>,
+    /// The names in `explore.faults`, each with the reason if it is not among the kinds.
+    pub listed: Vec<(&'static str, Option<&'static str>)>,
 }
 
 impl FailureModel {
@@ -38,7 +40,19 @@ impl FailureModel {
             kinds.retain(|kind| !lacks_disk_control(kind, plan));
         }
         kinds.extend(&only_between_services);
-        FailureModel { kinds, only_between_services }
+        let obstacle = |name: &str| kinds.iter().all(|kind| kind.name != name).then(|| why_unusable(name, plan));
+        let listed = space.faults.iter().flatten().map(|kind| (kind.name, obstacle(kind.name))).collect();
+        FailureModel { kinds, only_between_services, listed }
+    }
+}
+
+fn why_unusable(name: &str, plan: &RunPlan) -> &'static str {
+    let Some(kind) = kinds::find(name) else { return "no search draws it; only a schedule can have it" };
+    match kind.needs {
+        Needs::SeveralNodes if !has_effect(kind, plan) => "it needs several nodes",
+        Needs::Actions if !has_effect(kind, plan) => "the system has no actions",
+        _ if !has_effect(kind, plan) || lacks_disk_control(kind, plan) => "it needs virtual time",
+        _ => "it destroys data, and this system needs every disk",
     }
 }
 

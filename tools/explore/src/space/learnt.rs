@@ -39,6 +39,8 @@ impl BasePlan {
         // `set` names the testbed already.
         let mut plan = BasePlan::read(&PlanSource { name: &self.file, text: &self.text, set: &set, seed: None }, true)?;
         plan.saved_case.clone_from(&self.saved_case);
+        // `kills` may have set `explore.faults`, which is then no list of the user.
+        plan.listed_kinds.clone_from(&self.listed_kinds);
         plan.application_kills = kills;
         plan.learning = record.learning.clone();
         // A search from a saved failure begins around that.

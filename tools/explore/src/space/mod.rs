@@ -114,6 +114,10 @@ pub(crate) struct BasePlan {
     /// By the index of a node.
     pub node_names: Vec<String>,
     pub kinds: Vec<Kind>,
+    /// The names in `explore.faults`, each with the reason if it is not among those.
+    pub listed_kinds: Vec<(&'static str, Option<&'static str>)>,
+    /// What may stay untested in a pass: `untested` of the plan and of its API file.
+    pub accepted_untested: Vec<String>,
     /// Those of them that are drawn only if one service turns out to use another.
     pub only_between_services: Vec<Kind>,
     pub restarts: PlannedRestarts,

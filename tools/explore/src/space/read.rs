@@ -91,6 +91,7 @@ impl BasePlan {
             warnings: plan.warnings.clone(),
             ranges: space.settings.clone(),
             known_failures: space.known.clone(),
+            accepted_untested: plan.accepted.untested.clone(),
             is_traced: plan.testbed == virtual_backend::NAME,
             ..BasePlan::default()
         };
@@ -107,6 +108,7 @@ impl BasePlan {
             base.starts_anew = api.starts_anew();
             base.api_pairs = api.ranked_pairs().map_err(RunError::Unavailable)?;
             base.api_writes = api.ranked_writes();
+            base.accepted_untested.extend(api.accepted_untested());
             base.kinds.retain(|kind| !api.has_recording() || FAULTS_AT_CALLS.contains(&kind.name));
             base.known_api = api.file_text().filter(|_| saved::forbids_learning(&root)).map(String::from);
         }
@@ -134,6 +136,7 @@ impl BasePlan {
     fn read_faults(&mut self, plan: &RunPlan, space: &SearchSpace, written: &EffectivePlan) {
         let failure_model = FailureModel::from_plan(plan, space, &scheduled_kinds(written), &roles(plan));
         self.kinds = failure_model.kinds;
+        self.listed_kinds = failure_model.listed;
         self.only_between_services = failure_model.only_between_services;
         self.min_gap_ms = space.min_gap.map(millis);
         self.beyond_quorum = plan.fault_policy.beyond_quorum;

@@ -22,7 +22,10 @@ impl BasePlan {
     pub(crate) fn has_description(&self, stored: &str) -> Result<bool, Diagnostics> {
         let mut current = Document::parse(&self.file, &self.render(&Case::default())?)?;
         let Some((header, plan)) = stored.split_once('\n') else { return Ok(false) };
-        let Ok(stored) = Document::parse(&self.file, plan) else { return Ok(false) };
+        let Ok(mut stored) = Document::parse(&self.file, plan) else { return Ok(false) };
+        // It changes no run, so a search may go on with more in it.
+        stored.remove("untested");
+        current.remove("untested");
         for setting in LATER_SETTINGS {
             if !stored.has(setting) {
                 current.remove(setting);
@@ -57,6 +60,12 @@ mod tests {
         let plan = cluster("");
         let stored = plan.description().unwrap().replace(" = ", "  =  ") + "# padding = 1\n";
         assert!(plan.has_description(&stored).unwrap());
+    }
+
+    #[test]
+    fn a_search_goes_on_after_its_plan_has_accepted_a_gap() {
+        let stored = cluster("").description().unwrap();
+        assert!(cluster("untested = ['out-of-time']").has_description(&stored).unwrap());
     }
 
     #[test]

@@ -6,7 +6,7 @@ use api_workload::{RequestPair, TestEnd};
 use base::Rng;
 
 use crate::case::Case;
-use crate::coverage::Novelty;
+use crate::coverage::{Coverage, Novelty};
 use crate::drawing::DrawContext;
 use crate::drawing::settings::{SettingsPolicy, Variation};
 use crate::space::BasePlan;
@@ -59,7 +59,7 @@ impl Strategy for Pairs {
 
     fn is_urgent(&self, context: &DrawContext<'_>) -> bool {
         self.pair_to_repeat(context.plan).is_some()
-            || open_pairs(context).iter().any(|(_, pair)| self.is_due(pair, context))
+            || open_pairs(context.plan, context.coverage).iter().any(|(_, pair)| self.is_due(pair, context))
     }
 
     fn count_draw(&mut self, case: &Case) {
@@ -78,7 +78,7 @@ impl Pairs {
 
     fn next_pairs(&self, context: &DrawContext<'_>) -> Vec<Vec<String>> {
         let plan = context.plan;
-        let mut open = open_pairs(context);
+        let mut open = open_pairs(plan, context.coverage);
         open.sort_by_cached_key(|(index, pair)| {
             let tries = self.tries_of(pair, context);
             // A recording has few timings for each pair, so a second try seldom shows more.
@@ -124,18 +124,18 @@ fn end_before_repeats(chosen: &mut Vec<(usize, &RequestPair)>, plan: &BasePlan) 
 }
 
 /// The possible pairs whose group has shown no bug, each with its index.
-fn open_pairs<'a>(context: &'a DrawContext<'_>) -> Vec<(usize, &'a RequestPair)> {
-    let all = &context.plan.api_pairs;
-    let failed = all.iter().filter(|pair| context.coverage.failed_pairs.contains(&pair.operations));
+pub(crate) fn open_pairs<'a>(plan: &'a BasePlan, coverage: &Coverage) -> Vec<(usize, &'a RequestPair)> {
+    let all = &plan.api_pairs;
+    let failed = all.iter().filter(|pair| coverage.failed_pairs.contains(&pair.operations));
     let failed_groups = BTreeSet::from_iter(failed.map(|pair| &pair.group));
-    let is_open = |pair: &RequestPair| match context.coverage.api_ledger.end_of(&pair.test()) {
-        Some(TestEnd::Impossible) if context.plan.has_recording => false,
+    let is_open = |pair: &RequestPair| match coverage.api_ledger.end_of(&pair.test()) {
+        Some(TestEnd::Impossible) if plan.has_recording => false,
         // No recorded write goes without a race because another has failed.
-        None if context.plan.has_recording && pair.is_urgent => true,
+        None if plan.has_recording && pair.is_urgent => true,
         _ => !failed_groups.contains(&pair.group),
     };
     let mut open = Vec::from_iter(all.iter().enumerate().filter(|(_, pair)| is_open(pair)));
-    if open.is_empty() && context.plan.has_recording {
+    if open.is_empty() && plan.has_recording {
         open.extend(all.iter().enumerate());
     }
     open
@@ -171,7 +171,6 @@ mod tests {
     use base::Seed;
 
     use super::*;
-    use crate::coverage::Coverage;
 
     #[test]
     fn a_finding_of_learning_comes_first_and_then_each_urgent_pair_once() {

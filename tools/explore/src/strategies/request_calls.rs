@@ -6,8 +6,8 @@ use base::Rng;
 use serde_json::Value;
 
 use crate::case::Case;
-use crate::coverage::Novelty;
 use crate::coverage::services::Link;
+use crate::coverage::{Coverage, Novelty};
 use crate::drawing::DrawContext;
 use crate::drawing::settings::{SettingsPolicy, Variation};
 use crate::kinds::KILL;
@@ -40,9 +40,7 @@ struct RequestCalls {
 impl Strategy for RequestCalls {
     fn draw(&self, context: &mut DrawContext<'_>, rng: &mut Rng) -> Option<Case> {
         let plan = context.plan;
-        let services = &context.coverage.services;
-        let mut links = services.links_to_break(plan);
-        links.retain(|link| services.links.contains(link));
+        let links = seen_links(plan, context.coverage);
         if links.is_empty() {
             return None;
         }
@@ -74,6 +72,18 @@ impl Strategy for RequestCalls {
     fn has_yield(&self, _novelty: &Novelty) -> bool {
         true
     }
+}
+
+/// The writes for whose calls the failure model has a fault.
+pub(crate) fn planned_writes<'a>(plan: &'a BasePlan, coverage: &Coverage) -> Vec<&'a String> {
+    let links = seen_links(plan, coverage);
+    plan.api_writes.iter().filter(|name| !links.is_empty() && turn(plan, &links, name, 0).is_some()).collect()
+}
+
+fn seen_links(plan: &BasePlan, coverage: &Coverage) -> Vec<Link> {
+    let mut links = coverage.services.links_to_break(plan);
+    links.retain(|link| coverage.services.links.contains(link));
+    links
 }
 
 /// The faults that the calls of an operation get in one run.

@@ -44,6 +44,8 @@ pub(super) struct Entry {
     pub service: String,
     /// If it stands for a connection that our recorder could not read, the protocol of that.
     pub unread_protocol: String,
+    /// The file lists the messages of its WebSocket, and the client has sent none.
+    pub only_receives: bool,
 }
 
 /// Returns the content of a file that belongs to a HAR file, by its name.
@@ -230,6 +232,9 @@ impl Entry {
             connection: string(&json["connection"]),
             service: string(&json["_service"]),
             unread_protocol: string(&json["_unreadProtocol"]),
+            only_receives: json["_webSocketMessages"]
+                .as_array()
+                .is_some_and(|all| all.iter().all(|it| it["type"] != "send")),
             omits_cookies: is_whole && sent_cookies.is_empty(),
             sent_cookies,
             responder: Responder::Server,

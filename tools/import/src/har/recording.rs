@@ -61,7 +61,7 @@ pub struct RecordedExchange {
 pub struct RecordedTraffic {
     /// Those of [`read_recording`].
     pub exchanges: Vec<RecordedExchange>,
-    /// The connections that have none, like `WebSocket to app:8000`.
+    /// The connections to the application that have none, like `WebSocket to app:8000`.
     pub left_out: BTreeSet<String>,
 }
 
@@ -86,23 +86,33 @@ pub fn read_traffic(
         return Err(ImportError::too_large(MAX_INPUT_BYTES));
     }
     let mut entries = entry::entries(text.trim_start_matches('\u{feff}'), attachment)?;
-    let left_out = entries.iter().filter_map(unread_connection).collect();
     let of_first_page = origins(&entries, &ImportOptions::default())?.pop().unwrap_or_default();
     resolve_service_workers(&mut entries);
-    entries.retain(can_be_replayed);
+    let others = Vec::from_iter(entries.extract_if(.., |entry| !can_be_replayed(entry)));
     let origin = normalized(&application_origin(&entries, of_first_page));
+    let left_out = others.iter().filter_map(|entry| unread_connection(entry, &origin)).collect();
     let chains = Vec::from_iter(entries.into_iter().map(|entry| vec![entry]));
     let exchanges = (0..chains.len()).map(|index| exchange(&chains[index][0], &chains[..index], &origin)).collect();
     Ok(RecordedTraffic { exchanges, left_out })
 }
 
-fn unread_connection(entry: &Entry) -> Option<String> {
+/// A connection to the application that may have carried writes.
+fn unread_connection(entry: &Entry, origin: &str) -> Option<String> {
     if !entry.unread_protocol.is_empty() {
         return Some(format!("{} to {}", entry.unread_protocol, entry.service));
     }
     let url = url::Url::parse(&entry.url).ok()?;
     let is_web_socket = matches!(url.scheme(), "ws" | "wss") || entry.status == 101;
-    is_web_socket.then(|| format!("WebSocket to {}", &url[url::Position::BeforeHost..url::Position::AfterPort]))
+    let address = &url[url::Position::BeforeHost..url::Position::AfterPort];
+    let application = url::Url::parse(origin).ok();
+    let is_foreign = site(&url).is_some() && site(&url) != application.as_ref().and_then(site);
+    (is_web_socket && !entry.only_receives && !is_foreign).then(|| format!("WebSocket to {address}"))
+}
+
+/// The last two labels of a public name. `None` for an address or a local name.
+fn site(url: &url::Url) -> Option<Vec<&str>> {
+    let name = url.domain().filter(|name| name.contains('.') && !name.ends_with(".localhost"))?;
+    Some(name.rsplit('.').take(2).collect())
 }
 
 fn can_be_replayed(entry: &Entry) -> bool {

@@ -1,0 +1,187 @@
+//! What a search was asked for and has not tested.
+//!
+//! Random faults and schedules have no end, so the time that runs out for them is no gap. The tests of a
+//! recording or an API are a finite list.
+
+use std::time::Duration;
+
+use api_workload::{TestLedger, TestName};
+use base::units::show_duration;
+use report::{Untested, UntestedKind, UntestedList};
+
+use crate::coverage::Coverage;
+use crate::reporting::recording::settled_ledger;
+use crate::reporting::summary::{counted, faults_by_kind, reason_signature, tally};
+use crate::space::BasePlan;
+use crate::strategies::{pairs, request_calls};
+use crate::trial::Trial;
+
+/// A reason for no verdict keeps recurring if so many runs have it, and at least one in [`RECURRING_ONE_IN`].
+const MIN_RECURRING_RUNS: usize = 3;
+const RECURRING_ONE_IN: usize = 5;
+const MAX_NAME_CHARACTERS: usize = 100;
+const MAX_LISTED: usize = 8;
+
+/// The list of a search that has ended. `jobs` is how many of its runs go on at once.
+pub(crate) fn collect(plan: &BasePlan, trials: &[Trial], coverage: &Coverage, jobs: usize) -> UntestedList {
+    let mut list = UntestedList::default();
+    let ledger = settled_ledger(trials, coverage);
+    list.extend(ledger.untested());
+    if plan.has_recording {
+        list.extend(ledger.never_raced(&plan.api_pairs));
+    }
+    // A search that has found a bug may have ended there, and one without a run says so itself.
+    if !trials.is_empty() && trials.iter().all(|trial| trial.symptoms().next().is_none()) {
+        list.extend(unused_faults(plan, trials, coverage));
+        list.extend(recurring_reasons(trials));
+        list.extend(unlearnt_writes(plan));
+        let left = tests_without_turn(plan, coverage, &ledger);
+        let reason = out_of_time_reason(left.len(), ledger.ends().count(), trials, jobs);
+        list.extend(left.iter().map(|test| out_of_time(test, &reason, plan)));
+    }
+    list.accept(&plan.accepted_untested);
+    list
+}
+
+/// A line for each open entry, but only one for all tests that have had no turn, and then how to accept them.
+pub(super) fn lines(list: &UntestedList) -> Vec<String> {
+    let mut groups: Vec<Vec<&Untested>> = Vec::new();
+    for entry in list.open() {
+        match groups.iter_mut().find(|group| entry.kind == UntestedKind::OutOfTime && group[0].reason == entry.reason) {
+            Some(group) => group.push(entry),
+            None => groups.push(vec![entry]),
+        }
+    }
+    let line = |group: &Vec<&Untested>| {
+        let more = if group.len() > 1 { format!(" and {} more", group.len() - 1) } else { String::new() };
+        format!("not tested: `{}`{more}: {}", group[0].name, group[0].reason)
+    };
+    let mut lines = Vec::from_iter(groups.iter().take(MAX_LISTED).map(line));
+    if groups.len() > MAX_LISTED {
+        lines.push(format!("{} more are in `untested` of `summary.json`", groups.len() - MAX_LISTED));
+    }
+    lines.extend(list.closing_lines());
+    lines
+}
+
+/// The listed kinds that more time would not bring.
+fn unused_faults(plan: &BasePlan, trials: &[Trial], coverage: &Coverage) -> Vec<Untested> {
+    let counts = faults_by_kind(plan, trials);
+    let possible = coverage.possible_kinds(plan);
+    let has_no_calls = plan.has_recording && request_calls::planned_writes(plan, coverage).is_empty();
+    let obstacle = |name: &str| match plan.kinds.iter().find(|kind| kind.name == name) {
+        None => Some("a recording gets only `lost-reply`, `reset` and `kill`"),
+        Some(_) if counts.get(name).is_some_and(|count| *count > 0) => None,
+        Some(_) if has_no_calls => Some("no service was seen to call another"),
+        Some(kind) if !possible.contains(kind) => Some("the runs have shown nothing that it could hit"),
+        Some(kind) => coverage.tried_kinds.has_given_up(kind).then_some("it has had no effect in any of its runs"),
+    };
+    let entry = |(name, known): &(&str, Option<&'static str>)| {
+        let reason = format!("`explore.faults` lists it, but {}", known.or_else(|| obstacle(name))?);
+        Some(Untested::new(UntestedKind::UnusedFault, *name, reason))
+    };
+    plan.listed_kinds.iter().filter_map(entry).collect()
+}
+
+fn recurring_reasons(trials: &[Trial]) -> Vec<Untested> {
+    let counted_trials = trials.iter().filter(|trial| trial.dropped_size.is_none() && trial.excused.is_empty());
+    let mut reasons = tally(counted_trials.filter_map(|trial| reason_signature(&trial.outcome)));
+    reasons.retain(|_, runs| *runs >= MIN_RECURRING_RUNS && *runs * RECURRING_ONE_IN >= trials.len());
+    let entry = |(signature, runs): (String, usize)| {
+        let name = format!("runs that end with: {}", draw::shorten(&signature.replace('`', ""), MAX_NAME_CHARACTERS));
+        let reason = format!("{runs} of {} runs have had no verdict for this reason; remove its cause", trials.len());
+        Untested::new(UntestedKind::UndecidedRuns, name, reason)
+    };
+    reasons.into_iter().map(entry).collect()
+}
+
+fn unlearnt_writes(plan: &BasePlan) -> Option<Untested> {
+    let left = plan.learning.writes.saturating_sub(plan.learning.writes_tried);
+    let reason =
+        format!("learning has ended before {}; start a new search with a longer `--for`", counted(left, "write"));
+    (plan.learning.is_unfinished && left > 0)
+        .then(|| Untested::new(UntestedKind::OutOfTime, "the rest of the API", reason))
+}
+
+/// Those that the strategies would still draw.
+fn tests_without_turn(plan: &BasePlan, coverage: &Coverage, ledger: &TestLedger) -> Vec<TestName> {
+    let pairs = pairs::open_pairs(plan, coverage).into_iter().map(|(_, pair)| pair);
+    let races = pairs.filter(|pair| !plan.learning.pairs.contains(&pair.operations)).map(|pair| pair.test());
+    let faults = request_calls::planned_writes(plan, coverage).into_iter().cloned().map(TestName::Faults);
+    races.chain(faults).filter(|test| ledger.end_of(test).is_none()).collect()
+}
+
+/// The time for the tests that are left follows from that for those which have ended.
+fn out_of_time_reason(left: usize, ended: usize, trials: &[Trial], jobs: usize) -> String {
+    let seconds: f64 = trials.iter().map(|trial| trial.seconds).sum();
+    let needed = seconds * left as f64 / ended.max(1) as f64 / jobs.clamp(1, left.max(1)) as f64;
+    // No run starts unless it would probably end in time.
+    let needed = Duration::from_secs((needed + seconds / trials.len() as f64).ceil() as u64);
+    format!(
+        "the search has ended with {} left; `--resume` will need about {}",
+        counted(left, "test"),
+        show_duration(needed)
+    )
+}
+
+/// Who accepts a write by its name accepts all its tests.
+fn out_of_time(test: &TestName, reason: &str, plan: &BasePlan) -> Untested {
+    let test = test.without_numbers();
+    let mut entry = Untested::new(UntestedKind::OutOfTime, test.to_string(), reason);
+    entry.is_accepted = test.operations().iter().any(|name| plan.accepted_untested.contains(name));
+    entry
+}
+
+#[cfg(test)]
+mod tests {
+    use api_workload::{RequestPair, TestEnd};
+
+    use super::*;
+    use crate::case::Case;
+    use crate::testing::{cluster, passed_run, read, services};
+    use crate::trial::Outcome;
+
+    fn open(plan: &BasePlan, trials: &[Trial], coverage: &Coverage) -> Vec<String> {
+        collect(plan, trials, coverage, 1).open().map(|entry| format!("{}: {}", entry.name, entry.reason)).collect()
+    }
+
+    #[test]
+    fn a_planned_test_is_open_until_it_has_had_a_turn_or_is_accepted() {
+        let mut plan = services("explore.faults = []");
+        for name in ["1 POST /join", "2 POST /buy"] {
+            let mut pair = RequestPair::default();
+            pair.operations = vec![name.into(); 2];
+            plan.api_pairs.push(pair);
+        }
+        let mut coverage = Coverage::default();
+        coverage.api_ledger.add(&plan.api_pairs[0].test(), TestEnd::Passed);
+        let trials = [Trial { seconds: 4.0, ..passed_run() }];
+        let [entry] = &open(&plan, &trials, &coverage)[..] else { panic!("one pair is left") };
+        assert!(entry.starts_with("POST /buy beside POST /buy: ") && entry.contains("will need about 8"), "{entry}");
+        for accepted in ["out-of-time", "POST /buy", "POST /buy beside POST /buy"] {
+            plan.accepted_untested = vec![accepted.into()];
+            assert_eq!(open(&plan, &trials, &coverage), [""; 0], "{accepted}");
+        }
+    }
+
+    #[test]
+    fn only_a_listed_kind_that_more_time_would_not_bring_is_unused() {
+        let unused =
+            |more| open(&read("system = { kind = 'raft-kv', nodes = 1 }", more), &[passed_run()], &Coverage::default());
+        assert_eq!(unused(""), [""; 0]);
+        assert_eq!(
+            unused("explore.faults = ['kill', 'action']"),
+            ["action: `explore.faults` lists it, but the system has no actions"]
+        );
+    }
+
+    #[test]
+    fn a_reason_for_no_verdict_counts_once_it_keeps_recurring() {
+        let count = |undecided, passed| {
+            let broken = Trial::new(Case::default(), Outcome::Undecided("no reads".into()));
+            open(&cluster(""), &[vec![broken; undecided], vec![passed_run(); passed]].concat(), &Coverage::default())
+                .len()
+        };
+        assert_eq!([count(2, 3), count(3, 7), count(3, 50)], [0, 1, 0]);
+    }
+}
