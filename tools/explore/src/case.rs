@@ -52,6 +52,9 @@ pub(crate) struct Case {
     /// If it has any moves, they begin and heal all its faults. The times of those then come from its run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sequence: Vec<DrawnMove>,
+    /// If its run has missed `objectives.recovery`: that limit as a plain run counts it, from the start of the fault.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missed_recovery_ms: Option<u64>,
 }
 
 /// One entry of `[[faults.at]]`, or one fault of a move.

@@ -115,6 +115,7 @@ mod schema;
 mod search_depth;
 mod search_gaps;
 mod search_messages;
+mod search_objectives;
 mod servers;
 mod sessions;
 mod shortcuts;

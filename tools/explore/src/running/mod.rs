@@ -5,6 +5,7 @@
 //! - `results` reads the run folder, and `symptoms` reduces its findings. The rest are `warnings`.
 //! - `calls`: reduces its calls between services.
 //! - `outages`: its failovers and catch-ups.
+//! - `recovery_objective`: whether it has recovered as quickly as the plan demands.
 //! - `diagnosis`: why a run without faults does not pass, and whether any other can.
 //! - `learning`: the run that learns an API, before all others.
 //! - `first_run`: the trial without faults, which also shows how later ones can save work.
@@ -17,6 +18,7 @@ pub(crate) mod diagnosis;
 pub(crate) mod first_run;
 pub(crate) mod learning;
 mod outages;
+mod recovery_objective;
 mod results;
 pub(crate) mod spark;
 pub(crate) mod symptoms;
@@ -181,6 +183,7 @@ impl TrialRunner<'_> {
         let run = folder.as_ref().map(Folder::id);
         let mut trial = Trial { seconds, run, ..Trial::new(case, Outcome::Error(error)) };
         trial.case.faults.iter_mut().for_each(|fault| fault.began_ms = None);
+        trial.case.missed_recovery_ms = None;
         if let Some(record) = folder.as_ref().and_then(|folder| folder.read_json::<ApiRecord>(ApiRecord::FILE)) {
             base::thread::lock(&self.api_record).merge(&record);
             trial.api_findings = record.findings;

@@ -17,7 +17,7 @@ use virtual_backend::versions;
 use crate::case::Case;
 use crate::coverage::crash_points::failpoint;
 use crate::kinds::ACTION;
-use crate::running::{calls, outages, symptoms, warnings};
+use crate::running::{calls, outages, recovery_objective, symptoms, warnings};
 use crate::space::BasePlan;
 use crate::trial::{Outcome, Trial};
 
@@ -79,6 +79,10 @@ pub(super) fn read_run(trial: &mut Trial, plan: &BasePlan, folder: &Folder) {
         _ if plan.has_recording && has_no_judged_test(&trial.case, &results, folder) => Outcome::Passed,
         _ => Outcome::Undecided(results.reasons.first().cloned().unwrap_or_default()),
     };
+    recovery_objective::check(trial, plan, &results, &record);
+    if trial.case.missed_recovery_ms.is_some() {
+        trial.versions = versions::to_save(folder);
+    }
     let end = folder.read_json("end.json").unwrap_or_default();
     let operations = || History::open(folder.path()).unwrap_or_default().iter().collect();
     trial.warnings = warnings::collect(trial, plan, &results, &record, &end, operations);

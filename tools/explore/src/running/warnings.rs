@@ -14,8 +14,7 @@ use crate::case::Case;
 use crate::space::BasePlan;
 use crate::trial::{Outcome, Trial};
 
-const ALLOWED_LOSS: &str =
-    "acknowledged writes are lost, which the plan allows; to fail on that, set `objectives.lost_writes = 0`";
+const ALLOWED_LOSS: &str = "acknowledged writes are lost, which `objectives.lost_writes` allows";
 pub(crate) const SLOW_RECOVERY: &str = "the service had not recovered from a fault when the load ended";
 /// In less time after a heal, one slow request can look like a missed recovery.
 const MIN_WATCHED_SECONDS: f64 = 2.0;
@@ -49,15 +48,6 @@ pub(super) fn collect(
         && !only_dead_connections_fail(&operations(), &results.faults, &plan.node_names, load_end)
     {
         warnings.insert(SLOW_RECOVERY.into());
-    }
-    if let Some(limit) = plan.recovery_objective
-        && !trial.case.has_moves()
-        && recovery_seconds(results, &trial.case, load_end).any(|seconds| seconds > limit.as_secs_f64())
-    {
-        let limit = show_duration(limit);
-        warnings.insert(format!(
-            "`objectives.recovery` is missed: the recovery took more than {limit} after its cause was gone"
-        ));
     }
     // Any run waits for the nodes to settle, for a slow restart, and for lost writes.
     let usual_wait = plan.settle_ms_of(&trial.case) as f64 / 1e3 + load_start;
@@ -143,28 +133,6 @@ fn only_dead_connections_fail(operations: &[Operation], faults: &[Fault], nodes:
         && failed_nodes.into_iter().all(serves_after_cut)
 }
 
-/// How long each recovery took at least, from the heal of its last fault or the end of an overload.
-fn recovery_seconds(results: &RunResults, case: &Case, load_end: f64) -> impl Iterator<Item = f64> {
-    // Drawn latencies vary so much that only an outage says anything.
-    let is_noisy = ["virtual.sync", "virtual.latency"].iter().any(|setting| case.settings.contains_key(*setting));
-    let after_faults = results.faults.iter().filter_map(move |fault| {
-        let recovery = fault.recovery.as_ref()?;
-        let group = results.faults.iter().filter(|other| recovery.shared_by.contains(&other.id));
-        let healed = group.map(|other| other.end).fold(fault.end, f64::max);
-        let recovered = match recovery.state {
-            RecoveryState::NotRecovered => load_end,
-            _ => recovery.start + recovery.seconds?,
-        };
-        Some(if is_noisy { recovery.longest_gap_seconds.min(recovered - healed) } else { recovered - healed })
-    });
-    let overload = results.stress.as_ref().and_then(|stress| stress.overload.as_ref());
-    let undisturbed = if results.faults.is_empty() && !is_noisy { overload } else { None };
-    after_faults.chain(undisturbed.and_then(|overload| match overload.recovery {
-        Some(RecoveryState::NotRecovered) => Some(load_end - overload.end),
-        _ => overload.recovery_seconds,
-    }))
-}
-
 #[cfg(test)]
 mod tests {
     use history::{Completion, Request};
@@ -228,12 +196,6 @@ mod tests {
         assert!(!is_excused("kill", [ok, disconnected]));
         assert!(!is_excused("power-cut", [disconnected, disconnected]));
         assert!(!is_excused("power-cut", [ok, Completion::fail(ErrorKind::Timeout)]));
-    }
-
-    #[test]
-    fn the_objective_on_recovery_counts_from_the_heal() {
-        assert_eq!(warnings("objectives.recovery = '2s'", &[], 10.0, 0), "");
-        assert!(warnings("objectives.recovery = '2s'", &[], 12.0, 0).contains("is missed"));
     }
 
     #[test]

@@ -16,8 +16,9 @@ use crate::test_hold::TestHold;
 use crate::thread_order::DrawnOrder;
 
 /// Speed is not what is tested, so the other objectives are dropped. That on recovery counts from the
-/// start of a fault, so a long drawn one would miss it: `running::warnings` counts from the heal instead.
-const SAFETY_OBJECTIVES: [&str; 3] = ["model", "other_models", "lost_writes"];
+/// start of a fault, so a long drawn one would miss it: `running::recovery_objective` counts from the heal instead.
+const KEPT_OBJECTIVES: [&str; 4] = ["model", "other_models", "lost_writes", "error_share"];
+const ERROR_SHARE: &str = "objectives.error_share";
 
 /// A plan that is a regression test.
 pub(crate) struct SavedPlan {
@@ -40,6 +41,7 @@ impl BasePlan {
         for idle in case.faults.iter_mut().filter(|fault| fault.began_ms.is_none()) {
             idle.options.insert("optional".into(), "true".into());
         }
+        case.settings.extend(case.missed_recovery_ms.map(|ms| ("objectives.recovery".into(), format!("{ms}ms"))));
         let written = RefCell::new(Default::default());
         let plan = self.read_case(&case, &|document| *written.borrow_mut() = document.effective_plan())?;
         // The plan that was read has full paths, and placeholders instead of secrets.
@@ -57,6 +59,13 @@ impl BasePlan {
             Some(api) => with_embedded_files(document, api),
             None => Ok(SavedPlan { text: document.effective(), variables: Vec::new() }),
         }
+    }
+
+    /// Whether a case changes more than the length and the rate of the plan's load.
+    fn is_disturbed(&self, case: &Case) -> bool {
+        let has_schedule = case.thread_order.is_some() || case.test_hold.is_some();
+        let has_settings = case.drawn_settings().any(|(key, _)| key != self.rate_setting);
+        !case.faults.is_empty() || has_schedule || has_settings
     }
 
     fn set_faults(&self, case: &Case, document: &mut Document) -> Result<(), Diagnostics> {
@@ -77,10 +86,17 @@ impl BasePlan {
         let edit = |document: &mut Document| {
             REPLACED_SETTINGS.iter().chain(&["security"]).for_each(|path| document.remove(path));
             let objectives = document.root().section("objectives").keys().into_iter();
-            let dropped = objectives.filter(|key| !SAFETY_OBJECTIVES.contains(key));
+            let dropped = objectives.filter(|key| !KEPT_OBJECTIVES.contains(key));
             Vec::from_iter(dropped.map(|key| format!("objectives.{key}")))
                 .iter()
                 .for_each(|path| document.remove(path));
+            if case.has_moves() {
+                // They skip operations, so it cannot be measured.
+                document.remove(ERROR_SHARE);
+            } else if self.has_load && !self.has_api && self.is_disturbed(case) {
+                // Drawn faults, latencies, timeouts and holds make the operations of a sound system fail.
+                document.set(ERROR_SHARE, "100%")?;
+            }
             self.common.iter().try_for_each(|(key, value)| document.set(key, value))?;
             document.set("faults.recover", &format!("{}ms", self.recover_ms))?;
             self.set_faults(case, document)?;
@@ -146,4 +162,19 @@ fn replace_har_files(document: &mut Document, recording: &SavedRecording) -> Res
 fn as_setting(key: &str, value: &str) -> String {
     let is_variable = key.rsplit('.').nth(1).is_some_and(|table| ["env", "vars"].contains(&table));
     if is_variable { value.to_string().literal() } else { value.into() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::cluster;
+
+    #[test]
+    fn errors_count_only_in_a_case_that_draws_nothing() {
+        let plan = cluster("objectives.error_share = '30%'");
+        let mut case = Case::default();
+        assert!(plan.render(&case).unwrap().contains("30%"));
+        case.settings.insert("client.timeout".into(), "20ms".into());
+        assert!(plan.render(&case).unwrap().contains("100%"));
+    }
 }

@@ -9,7 +9,7 @@ use crate::kinds::KINDS;
 use crate::space::BasePlan;
 
 /// The plans that earlier releases have stored lack these.
-const LATER_SETTINGS: [&str; 3] = ["workload.padding", "client.padded", "system.padded"];
+const LATER_SETTINGS: [&str; 4] = ["workload.padding", "client.padded", "system.padded", "objectives.error_share"];
 /// The version of the default failure model from which on it has kinds only for links between services.
 const SERVICES_SINCE: u32 = 2;
 
@@ -66,6 +66,13 @@ mod tests {
     fn a_search_goes_on_after_its_plan_has_accepted_a_gap() {
         let stored = cluster("").description().unwrap();
         assert!(cluster("untested = ['out-of-time']").has_description(&stored).unwrap());
+    }
+
+    #[test]
+    fn earlier_releases_have_stored_no_error_share() {
+        // They have dropped it like this objective.
+        let stored = cluster("objectives.p99 = '1s'").description().unwrap();
+        assert!(cluster("objectives.error_share = '30%'").has_description(&stored).unwrap());
     }
 
     #[test]
