@@ -48,6 +48,11 @@ pub fn changes_since(found_with: &RunVersions, run: &Folder) -> Vec<String> {
     compare_with_saved(found_with.clone(), current)
 }
 
+/// Whether a run has gone another way than the one in which its failure was found.
+pub fn has_other_digest(found_with: &RunVersions, run: &Folder) -> bool {
+    found_with.get(DIGEST).is_some_and(|saved| read_with_digest(run).get(DIGEST) != Some(saved))
+}
+
 fn compare_with_saved(mut saved: RunVersions, mut current: RunVersions) -> Vec<String> {
     saved.remove(failed_calls::ENTRY);
     let saved_digest = saved.remove(DIGEST);

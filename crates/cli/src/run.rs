@@ -170,6 +170,10 @@ impl Series<'_> {
         let found_with = plan.settings.document().root().section(virtual_backend::NAME).get("found_with");
         match self.execute(plan) {
             Ok(results) => {
+                // With a seed, the user or a search has asked for exactly this run.
+                if seed.is_none() && found_with.as_ref().is_some_and(|it| self.may_have_moved(it, &results)) {
+                    return self.vary_saved_failure(&results).unwrap_or_else(|error| failed(&error));
+                }
                 self.summarize(&results, full_summary);
                 self.compare_with_stored_run(&results);
                 if let Some(found_with) = &found_with {

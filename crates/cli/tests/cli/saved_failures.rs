@@ -56,6 +56,7 @@ fn a_saved_failure_names_the_program_that_has_changed() {
     bench.assize(&["run", "crash.toml"]).expect(0).says(&[
         "the program `store.py` differs",
         "the digest of the run differs",
+        "the saved failure is gone",
         "assize explore crash.toml",
     ]);
 }
@@ -85,4 +86,19 @@ fn a_search_around_a_saved_failure_rejects_other_wrong_fixes() {
     for fix in ["log.write_text('')", "snapshot.unlink(missing_ok=True)"] {
         search_with_fix(fix, 1);
     }
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn a_saved_failure_still_fails_if_a_change_has_only_moved_its_bug() {
+    testkit::require!(virtual time);
+    testkit::require!(&["python3"]);
+    let bench = project();
+    // The crash at the saved call is harmless now, and only those at its neighbours lose data.
+    replace_bug(&bench, MOVE_ASIDE);
+    let moved = ["run", "saved.toml", "--set=virtual.found_with={ digest = '0', 'faults at failed calls' = '1' }"];
+    bench.assize(&[&moved[..], &["--seed=4"]].concat()).expect(0);
+    bench.assize(&moved).expect(1).says(&["this variation of it fails"]);
+    assert_eq!(bench.results()["exit_code"], 1);
+    assert!(!bench.path("runs/explore").exists());
 }

@@ -294,6 +294,11 @@ impl ExploreSummary {
         self.untested.verdict(self.verdict_of_findings()).exit_code()
     }
 
+    /// Whether its runs show that a saved failure is gone, whatever else they have left untested.
+    pub fn clears_saved_failure(&self) -> bool {
+        self.failed == 0 && self.stop_reasons.is_empty() && self.have_most_passed() && self.obstacle().is_none()
+    }
+
     fn verdict_of_findings(&self) -> Verdict {
         // The races of a recording need no fault.
         let has_tested =

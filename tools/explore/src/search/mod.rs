@@ -36,6 +36,7 @@ use crate::search::state::SearchState;
 use crate::search::watch::{News, SearchWatch};
 use crate::search::workers::Workers;
 use crate::space::BasePlan;
+use crate::strategies::around;
 
 const PLAN_FILE: &str = "search.toml";
 const RUNNING_SERVER_WARNING: &str = "\
@@ -138,6 +139,24 @@ impl<'a> Exploration<'a> {
             spark_command: None,
             passed_plain_run: None,
         }
+    }
+
+    /// Only the variations of a saved failure, up to the first that fails. They run one after the other, so
+    /// their result repeats. `None` if the plan is no failure that a search can vary.
+    ///
+    /// # Errors
+    /// If the plan is wrong.
+    pub fn around_saved_failure(source: PlanSource<'a>, runs: PathBuf) -> Result<Option<Exploration<'a>>, RunError> {
+        let Some(saved) = BasePlan::read(&source, false)?.saved_case else { return Ok(None) };
+        Ok(Some(Exploration {
+            time: Duration::MAX,
+            // The first run has no faults.
+            max_runs: 1 + around::case_count(&saved),
+            until_invalid: true,
+            minimize_time: Duration::ZERO,
+            jobs: 1,
+            ..Exploration::new(source, runs)
+        }))
     }
 
     /// Searches and minimises. If the user stops it, the summary has what was found until then.

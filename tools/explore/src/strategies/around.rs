@@ -25,6 +25,11 @@ const MAX_CASES_OF_OPERATIONS: u64 = 4;
 /// With another seed, each of the first so many events may start a fault.
 const MAX_NTH: u64 = 3;
 
+/// How many cases it draws, with the saved one.
+pub(crate) fn case_count(saved: &Case) -> u64 {
+    if saved.names_operations() { MAX_CASES_OF_OPERATIONS } else { MAX_CASES }
+}
+
 #[derive(Default)]
 struct Around {
     draws: u64,

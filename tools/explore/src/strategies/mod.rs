@@ -2,7 +2,7 @@
 
 mod after_actions;
 mod aim;
-mod around;
+pub(crate) mod around;
 pub(crate) mod calls;
 pub(crate) mod longer_load;
 mod moves;
