@@ -27,4 +27,5 @@ mod turns;
 pub use call::{Call, CallEvent, CallKind, CallProtocol, CallReply};
 pub use decoder::CallDecoder;
 pub use kafka::KafkaTopics;
+pub use names::key_pattern;
 pub use tls::TlsContent;

@@ -54,6 +54,11 @@ pub(crate) fn name_with_path(verb: &str, path: &[u8], values: &mut Vec<String>) 
     bounded(&name, MAX_NAME_BYTES)
 }
 
+/// A key of Redis as the names of calls have it, like `cart:?`.
+pub fn key_pattern(key: &str) -> String {
+    name_with_path("", key.as_bytes(), &mut Vec::new()).split_off(1)
+}
+
 /// The parts of a path, and each separator. A mail address is one part.
 fn segments(path: &[u8]) -> impl Iterator<Item = &[u8]> {
     let is_in_part = |byte: &u8| *byte == b'.' || !SEPARATORS.contains(byte);

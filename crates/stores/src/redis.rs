@@ -151,11 +151,24 @@ impl KeyStore for RedisStore {
             let snapshot: &RedisSnapshot = since.downcast_ref().ok_or(FOREIGN_MARK)?;
             let reply = self.run_script("compare", &snapshot.index, &[]).await?;
             let change = |[key, expires, json]: &[Vec<u8>; 3]| KeyChange {
-                key: String::from_utf8_lossy(key).into(),
+                key: with_escaped_bytes(key, r"\x"),
                 expires: !expires.is_empty(),
-                value: serde_json::from_str(&String::from_utf8_lossy(json)).ok(),
+                value: serde_json::from_str(&with_escaped_bytes(json, r"\\x")).ok(),
             };
             Ok(reply.as_chunks().0.iter().map(change).collect())
         })
     }
+}
+
+/// The strings of Redis are bytes. Each that is not UTF-8 becomes `prefix` and two digits, so no two look equal.
+fn with_escaped_bytes(bytes: &[u8], prefix: &str) -> String {
+    let mut text = String::new();
+    for chunk in bytes.utf8_chunks() {
+        text += chunk.valid();
+        for byte in chunk.invalid() {
+            text += prefix;
+            text += &crate::hex::encode(&[*byte]);
+        }
+    }
+    text
 }

@@ -2,8 +2,10 @@
 
 import json
 import os
+import socket
 import sqlite3
 import sys
+import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 os.chdir(sys.argv[3])
@@ -19,7 +21,23 @@ def append(name, text):
         file.write(text)
 
 
+def redis(*words):
+    with socket.create_connection((sys.argv[1], 6379)) as connection:
+        connection.sendall(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(it), it) for it in words))
+        return connection.recv(99)
+
+
+def take():
+    """Loses updates of a stock that is one byte, and no UTF-8."""
+    reply = redis(b"MGET", b"other", b"stock")
+    left = 200 if reply.endswith(b"$-1\r\n") else reply[-3]
+    time.sleep(0.02)
+    ROUTES["/order"]()
+    redis(b"SET", b"stock", bytes([left - 1]))
+
+
 ROUTES = {
+    "/take": take,
     "/order": lambda: sql("INSERT INTO orders (state) VALUES ('new')"),
     "/pay": lambda: append("payments", "10\n"),
     "/search": lambda: sql("SELECT * FROM orders"),

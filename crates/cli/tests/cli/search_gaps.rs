@@ -61,3 +61,19 @@ fn what_no_trial_can_see_keeps_a_search_from_passing_until_its_printed_line_acce
     let line = output.out.lines().map(str::trim).find(|line| line.starts_with("untested = ")).unwrap();
     explore(&bench, &[&search[..], &["--resume=runs/explore/latest", "--set", line]].concat()).expect(0);
 }
+
+#[test]
+#[ignore = "needs redis-server: cargo xtask test"]
+fn a_lost_update_of_bytes_is_found_in_a_redis_of_the_same_node() {
+    testkit::require!(virtual time);
+    testkit::require!(&["redis-server"]);
+    let bench = shop(&["POST /take"], json!({}));
+    let plan = r#"
+        [system]
+        kind = 'command'
+        ports = { client = 8000, cache = 6379 }
+        start.cache = "redis-server --bind {ip} --port {port.cache} --dir {dir} --protected-mode no --save ''"
+        start.app = 'sleep 1; exec python3 -S shop.py {ip} {port} {dir}'"#;
+    bench.write("plan.toml", plan);
+    explore(&bench, &["--times=4", "--until-invalid", "--minimize-for=1s"]).expect(1).says(&["stock", "xc7"]);
+}

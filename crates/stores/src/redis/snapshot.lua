@@ -3,7 +3,7 @@
 local MAX_KEYS = 20000
 local MAX_MEGABYTES = 64
 -- A larger value is compared by its digest.
-local MAX_VALUE_BYTES = 16384
+local MAX_VALUE_BYTES = 1048576
 
 local index = ARGV[2] == '' and {} or cmsgpack.unpack(ARGV[2])
 
@@ -59,7 +59,9 @@ local function by_name(flat)
 end
 
 local function value_of(item)
-  if #item.dump > MAX_VALUE_BYTES then return item.digest end
+  -- The digits alone would be taken for an id, which is not compared.
+  local digest = 'a value with the digest ' .. item.digest
+  if #item.dump > MAX_VALUE_BYTES then return digest end
   local db, key = item.db, item.key
   local kind = call(db, 'TYPE', key).ok
   if kind == 'string' then return call(db, 'GET', key) end
@@ -68,7 +70,7 @@ local function value_of(item)
   if kind == 'hash' then return by_name(call(db, 'HGETALL', key)) end
   if kind == 'zset' then return by_name(call(db, 'ZRANGE', key, 0, -1, 'WITHSCORES')) end
   if kind == 'stream' then return call(db, 'XLEN', key) end
-  return item.digest
+  return digest
 end
 
 -- Returns three strings for each key that differs from the index: its name, 'expires' or nothing, and its value

@@ -51,6 +51,11 @@ fn keys_are_restored_and_workers_keep_waiting() {
         Vec::from_iter(changes.iter().map(|it| serde_json::json!([it.key, it.expires, it.value]).to_string()));
     assert_eq!(changes, [r#"["cart",false,{"tea":"2"}]"#, r#"["gone",false,null]"#, r#"["page",true,"html"]"#]);
 
+    let before = wait(stores.mark()).unwrap();
+    app.run(r#"SET "\xfe" "\\\xc7\x00""#);
+    let changes = wait(stores.key_changes(&before)).unwrap();
+    assert_eq!((changes[0].key.as_str(), &changes[0].value), (r"\xfe", &Some("\\\\xc7\0".into())));
+
     let read = "XREADGROUP GROUP workers w BLOCK 60000 STREAMS jobs >";
     app.run("SELECT 0\nXGROUP CREATE jobs workers $ MKSTREAM");
     for mark in [wait(stores.mark()).unwrap(), empty] {

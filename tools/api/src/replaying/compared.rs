@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use calls::{CallKind, CallProtocol};
+use runner::calls::CallRecord;
 use stores::RowChange;
 
 use super::replay::Replay;
@@ -92,10 +93,26 @@ impl Behaviour<'_> {
             self.steps(StepKind::Write).any(|step| changes(&step.activity, pattern))
                 && !others.chain([&self.watched.idle]).any(|activity| changes(activity, pattern))
         };
-        let calls = self.watched.steps.iter().flat_map(|step| self.watched.own_calls(step));
-        let reads = calls.filter(|call| call.protocol == CallProtocol::Redis && call.kind == CallKind::Read);
-        let patterns = BTreeSet::from_iter(reads.filter_map(|call| call.name.split(' ').nth(1)));
-        patterns.into_iter().filter(is_data).map(String::from).collect()
+        let calls =
+            Vec::from_iter(self.watched.steps.iter().flat_map(|step| self.watched.own_calls(step)).filter(is_to_redis));
+        let reads = calls.iter().filter(|call| call.kind == CallKind::Read);
+        let mut patterns = BTreeSet::from_iter(reads.filter_map(|call| first_key(call)).map(String::from));
+        // The calls within one node are not seen at all.
+        if calls.is_empty() || calls.iter().any(|call| may_read_unnamed_keys(call)) {
+            patterns.extend(self.changed_keys_without_worker());
+        }
+        patterns.into_iter().filter(|pattern| is_data(&pattern.as_str())).collect()
+    }
+
+    /// The patterns of the keys that writes change, without the families that a worker uses, such as `bull:…`.
+    fn changed_keys_without_worker(&self) -> BTreeSet<String> {
+        let family = |pattern: &str| pattern.split(':').next().unwrap_or_default().to_string();
+        let later_calls = self.watched.steps.iter().flat_map(|step| &step.later_calls);
+        let of_workers = later_calls.chain(&self.watched.idle.calls).filter(is_to_redis).filter_map(first_key);
+        let families = BTreeSet::from_iter(of_workers.map(family));
+        let changes = self.steps(StepKind::Write).flat_map(|step| &step.activity.key_changes);
+        let patterns = changes.map(|change| calls::key_pattern(&change.key));
+        patterns.filter(|pattern| !families.contains(&family(pattern))).collect()
     }
 
     fn steps(&self, kind: StepKind) -> impl Iterator<Item = &WatchedStep> {
@@ -130,6 +147,20 @@ impl Behaviour<'_> {
             has_worker: is_polled || writes.iter().any(changes_later),
         }
     }
+}
+
+fn is_to_redis(call: &&CallRecord) -> bool {
+    call.protocol == CallProtocol::Redis
+}
+
+fn first_key(call: &CallRecord) -> Option<&str> {
+    call.name.split(' ').nth(1)
+}
+
+/// The name of a call has only its first key, and a script may read any.
+fn may_read_unnamed_keys(call: &CallRecord) -> bool {
+    const COMMANDS: [&str; 8] = ["MGET", "EVAL", "FCALL", "SDIFF", "SINTER", "SUNION", "ZINTER", "ZUNION"];
+    COMMANDS.iter().any(|command| call.name.starts_with(command))
 }
 
 fn rows_of<'a>(changes: &'a [RowChange], table: &'a str) -> impl Iterator<Item = &'a RowChange> {
