@@ -3,6 +3,8 @@
 //! - `replay`: sends the steps in their order, and goes back to an earlier state.
 //! - `watching`: the first replay. From that, `learning` finds the writes and their partners, and `compared`
 //!   the tables and keys that are the state.
+//! - `sign_ups`: which steps create an account that no rows show.
+//! - `unseen_writes`: the writes whose requests or effects no trial would see.
 //! - `ownership`: what the rows show to be a user's own. `lockstep`: the second user's way through the steps.
 //! - `quantities`: the numbers that may be limits. `single_use`: the tokens that may be for one use.
 //! - `visits`: whole visits and repeated writes, by which the engine finds a limit.
@@ -10,7 +12,6 @@
 //!
 //! An undo leaves the caches inside a process as they are. So a wrong state after an undo is only a
 //! *suspect*. It becomes a finding in a fresh run, where no undo comes before the trial.
-//! - `unseen_writes`: those whose requests or effects no trial would see.
 
 mod compared;
 pub(crate) mod learning;
@@ -19,6 +20,7 @@ mod ownership;
 mod pages;
 mod quantities;
 pub(crate) mod replay;
+mod sign_ups;
 mod single_use;
 pub(crate) mod subject;
 mod unseen_writes;

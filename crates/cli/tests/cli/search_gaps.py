@@ -36,6 +36,20 @@ def take():
     redis(b"SET", b"stock", bytes([left - 1]))
 
 
+def enter(path, form):
+    """`/users` creates an account in a file, and is racy. `/join` only logs in."""
+    append("users", "")
+    with open("users") as file:
+        is_known = form["username"] in file.read().split()
+    if path == "/join":
+        return 200 if is_known else 401
+    if is_known:
+        return 409
+    time.sleep(0.05)
+    append("users", form["username"] + "\n")
+    return 200
+
+
 ROUTES = {
     "/take": take,
     "/order": lambda: sql("INSERT INTO orders (state) VALUES ('new')"),
@@ -46,11 +60,15 @@ ROUTES = {
 
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
-        self.rfile.read(int(self.headers["Content-Length"] or 0))
+        form = json.loads(self.rfile.read(int(self.headers["Content-Length"] or 0)) or "{}")
         append("access.log", self.path)
         ROUTES.get(self.path, list)()
-        body = json.dumps({"ok": True}).encode()
-        self.send_response(200)
+        status = enter(self.path, form) if form else 200
+        members = {"members": open("users").read().split()} if self.path == "/members" and os.path.exists("users") else {}
+        body = json.dumps({"ok": True, **members}).encode()
+        self.send_response(status)
+        if form and status == 200:
+            self.send_header("Set-Cookie", f"sid={os.urandom(16).hex()}; Path=/")
         self.send_header("Content-Type", "application/json")
         self.send_header("Content-Length", len(body))
         self.end_headers()

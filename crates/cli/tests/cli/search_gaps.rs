@@ -77,3 +77,19 @@ fn a_lost_update_of_bytes_is_found_in_a_redis_of_the_same_node() {
     bench.write("plan.toml", plan);
     explore(&bench, &["--times=4", "--until-invalid", "--minimize-for=1s"]).expect(1).says(&["stock", "xc7"]);
 }
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn a_sign_up_is_told_from_a_login_by_what_it_does() {
+    testkit::require!(virtual time);
+    let bench = shop(&["POST /users", "POST /join", "GET /members"], json!({}));
+    let mut har = read_json(&bench.path("walk.har"));
+    for entry in &mut har["log"]["entries"].as_array_mut().unwrap()[..2] {
+        let form = r#"{"username": "annie", "password": "correct-horse-7"}"#;
+        entry["request"]["postData"] = json!({"mimeType": "application/json", "text": form});
+    }
+    bench.write("walk.har", &har.to_string());
+    explore(&bench, &["--times=4", "--until-invalid", "--minimize-for=1s"])
+        .expect(1)
+        .says(&["that leaves 1 to test", "`POST /users` twice"]);
+}

@@ -9,7 +9,7 @@ use super::compared::{Behaviour, StepKind};
 use super::replay::Replay;
 use super::unseen_writes::{self, is_without_effect};
 use super::watching::{self, WatchedReplay, WatchedStep};
-use super::{ownership, quantities, single_use};
+use super::{ownership, quantities, sign_ups, single_use};
 use crate::abort::{Sent, attempt};
 use crate::file::recording::{StepId, StepRole, endpoint_of};
 use crate::file::template::plain_text;
@@ -28,7 +28,8 @@ use crate::text::{is_variable, names_table, path_shape};
 /// Fills in the steps of the replay's file. Unless `keeps_ignored`, it also chooses what is compared. The
 /// ledger gets the writes that cannot be tested.
 pub(crate) async fn learn(replay: &mut Replay, keeps_ignored: bool, ledger: &mut TestLedger) -> Sent<ReplaySummary> {
-    let whole = watching::watch(replay).await?;
+    let mut whole = watching::watch(replay).await?;
+    sign_ups::recognise(replay, &mut whole.steps).await?;
     replay.file.first_keys = replay.first_keys;
     let login_steps = replay.recording.steps_of_login_service();
     choose_compared(replay, &whole, &login_steps, keeps_ignored);
@@ -163,7 +164,10 @@ fn assign_roles(replay: &mut Replay, watched: &[WatchedStep], login_steps: &BTre
         let renames = sign_up_fields(replay, step, index);
         let is_source = || replay.file.steps.values().any(|other| other.needs.contains(&index));
         let may_log_in = may_log_in(replay, step, index);
-        let is_login = login_steps.contains(&index) || (may_log_in && (step.outcome.has_new_cookies || is_source()));
+        // After a sign-up, the cookie of a login is not new.
+        let renews_cookie = step.is_sign_up == Some(false) && step.outcome.response.cookies().next().is_some();
+        let gets_session = step.outcome.has_new_cookies || renews_cookie;
+        let is_login = login_steps.contains(&index) || (may_log_in && (gets_session || is_source()));
         let writes = if replay.file.undo {
             changes_compared_rows(replay, step) || (!recorded.is_read && writes_beside_rows(replay, step))
         } else {
@@ -216,7 +220,7 @@ fn sign_up_fields(replay: &Replay, step: &WatchedStep, index: usize) -> Vec<Stri
             step.activity.changes.iter().filter(|it| it.before.is_none() && replay.row_reader().is_compared(it));
         let cells = Vec::from_iter(inserts.flat_map(|it| it.after.iter().flatten()).filter_map(|(_, it)| it.as_str()));
         fields.retain(|(_, value)| cells.iter().any(|cell| cell.eq_ignore_ascii_case(value)));
-    } else if !recorded.is_named_like(&["regist", "signup", "join"]) {
+    } else if !step.is_sign_up.unwrap_or_else(|| recorded.is_named_like(&["regist", "signup", "join"])) {
         fields.clear();
     }
     fields.into_iter().map(|(name, _)| name).collect()

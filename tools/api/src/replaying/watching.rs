@@ -5,7 +5,7 @@ use std::time::Duration;
 use runner::calls::CallRecord;
 use stores::{KeyChange, Mark, RowChange};
 
-use super::replay::{Replay, StepOutcome};
+use super::replay::{Replay, ReplayUsers, StepOutcome};
 use crate::abort::Sent;
 use crate::engine::LINGER;
 use crate::file::recording::{StepId, StepRole};
@@ -36,6 +36,10 @@ pub(super) struct WatchedStep {
     pub early_changes: [Vec<RowChange>; 2],
     /// The calls between the services after its response.
     pub later_calls: Vec<CallRecord>,
+    /// The browsers before a step with a password.
+    pub users_before: Option<ReplayUsers>,
+    /// Whether it creates an account, if further requests have shown that.
+    pub is_sign_up: Option<bool>,
 }
 
 impl WatchedReplay {
@@ -70,6 +74,7 @@ async fn watch_step(replay: &mut Replay, index: usize) -> Sent<WatchedStep> {
     // An old token is renewed only if its login is known.
     replay.file.step_mut(index).needs = Vec::from_iter(replay.fill(StepId::first(index)).sources);
     replay.file.step_mut(index).is_awaited = true;
+    let users_before = replay.recording.steps[index].has_password.then(|| replay.users.clone());
     let outcome = replay.send_in_order(StepId::first(index)).await?;
     let awaited = replay.awaited.get(&index).filter(|awaited| awaited.is_met_by(&outcome.response));
     let is_last_poll = awaited.is_some_and(|awaited| awaited.job.is_some());
@@ -98,7 +103,7 @@ async fn watch_step(replay: &mut Replay, index: usize) -> Sent<WatchedStep> {
     }
     replay.file.step_mut(index).needs = Vec::from_iter(outcome.sent.sources.iter().copied());
     outcome.sent.sources.iter().for_each(|source| replay.file.step_mut(*source).role = StepRole::Setup);
-    Ok(WatchedStep { outcome, activity, early_changes: [at_once, soon], later_calls })
+    Ok(WatchedStep { outcome, activity, early_changes: [at_once, soon], later_calls, users_before, is_sign_up: None })
 }
 
 /// How long the rows are watched after a write. A job that the client has polled gets all its time.
