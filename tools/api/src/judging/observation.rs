@@ -1,5 +1,7 @@
 //! What the reads of one trial have returned, with all that it takes to compare that with another trial.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 
@@ -22,6 +24,9 @@ pub(crate) struct Observation {
     /// that is left out is empty.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_of_rows: bool,
+    /// The fields of new rows that are made from generated keys, each with how.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub derived_fields: BTreeSet<(String, String)>,
     /// In the order of the reads. A view that says nothing, such as a full page without the object, is left out.
     pub readings: Vec<Reading>,
 }

@@ -16,6 +16,7 @@ use crate::file::template::plain_text;
 use crate::text::noun;
 
 pub(crate) mod alignment;
+mod derived_columns;
 
 /// The field that names a row which was there before.
 pub(crate) const KEY: &str = "(row)";
@@ -56,10 +57,28 @@ impl RowReader<'_> {
         }
         let mut seen = BTreeSet::new();
         let mut readings = Vec::new();
+        let mut derived_fields = BTreeSet::new();
         for first in changes.iter().filter(|it| self.is_compared(it) && seen.insert(&it.table)) {
             readings.extend(self.readings(&first.table, changes, &new_keys));
+            derived_fields.extend(self.derived_fields(&first.table, changes, &new_keys));
         }
-        Observation { readings, is_of_rows: true, ..Observation::default() }
+        Observation { readings, derived_fields, is_of_rows: true, ..Observation::default() }
+    }
+
+    /// The fields of a table's new rows that are made from their own keys, or from those of other new rows.
+    fn derived_fields(&self, table: &str, changes: &[RowChange], new_keys: &NewKeys<'_>) -> Vec<(String, String)> {
+        let inserts = changes.iter().filter(|change| change.table == table && change.before.is_none());
+        let rows = Vec::from_iter(inserts.filter_map(|change| change.after.as_ref()));
+        let Some(first) = rows.first() else { return Vec::new() };
+        let own_key = self.generated_key(table, first).map(|(column, _)| column);
+        let is_key = |(column, value): &(&String, &Value)| {
+            let mut owners = new_keys.get(&plain_text(value)).into_iter().flatten();
+            Some(*column) == own_key || owners.any(|owner| self.refers_to(table, column, owner))
+        };
+        let keys = Vec::from_iter(first.iter().filter(is_key).map(|(column, _)| column));
+        let view = ViewKind::New.of(table);
+        let derived = derived_columns::find(&rows, &keys).into_iter();
+        derived.map(|(column, rule)| (FieldId::new(&view, &column).name(), rule)).collect()
     }
 
     /// Like `posts.views`.

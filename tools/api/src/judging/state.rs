@@ -145,7 +145,10 @@ impl ApiState {
     pub fn differences(&self, other: &ApiState, masks: &BTreeSet<String>) -> Vec<FieldId> {
         if self.observation.is_of_rows {
             let [ours, theirs] = [self, other].map(|it| ApiState::from(without_masked_updates(&it.observation, masks)));
-            return ours.table_differences(&theirs, masks);
+            // A field that both make from the keys in the same way says no more than those.
+            let derived = self.observation.derived_fields.intersection(&other.observation.derived_fields);
+            let masks = masks.iter().chain(derived.map(|(field, _)| field)).cloned().collect();
+            return ours.table_differences(&theirs, &masks);
         }
         // An id that one of them cannot name may be that of the other's new object.
         let knows_all = !self.observation.may_have_more_objects && !other.observation.may_have_more_objects;

@@ -99,3 +99,13 @@ fn ignored_and_reinserted_rows_do_not_count() {
 fn a_masked_or_empty_value_changes_no_row() {
     check(json!([["goods", {"id": 1, "age": 1, "note": null}, {"id": 1, "age": 2, "note": ""}]]), json!([]), &[]);
 }
+
+#[test]
+fn a_code_that_is_made_from_new_keys_does_not_count_unless_it_comes_twice() {
+    let orders = |codes: [&str; 3]| {
+        let rows = codes.iter().zip(1..).map(|(code, id)| json!(["orders", null, {"id": id, "code": code}]));
+        Value::from_iter(rows)
+    };
+    check(orders(["T1-001", "T2-002", "T1-003"]), orders(["T1-001", "T1-002", "T2-003"]), &[]);
+    check(orders(["T1", "T1", "T2"]), orders(["T1", "T2", "T3"]), &["new orders: code"]);
+}
