@@ -9,7 +9,7 @@ use crate::kinds::KINDS;
 use crate::space::BasePlan;
 
 /// The plans that earlier releases have stored lack these.
-const LATER_SETTINGS: [&str; 3] = ["workload.padding", "client.padded", "system.padded"];
+const LATER_SETTINGS: [&str; 4] = ["workload.padding", "client.padded", "system.padded", "objectives.error_share"];
 /// The version of the default failure model from which on it has kinds only for links between services.
 const SERVICES_SINCE: u32 = 2;
 
@@ -22,7 +22,10 @@ impl BasePlan {
     pub(crate) fn has_description(&self, stored: &str) -> Result<bool, Diagnostics> {
         let mut current = Document::parse(&self.file, &self.render(&Case::default())?)?;
         let Some((header, plan)) = stored.split_once('\n') else { return Ok(false) };
-        let Ok(stored) = Document::parse(&self.file, plan) else { return Ok(false) };
+        let Ok(mut stored) = Document::parse(&self.file, plan) else { return Ok(false) };
+        // It changes no run, so a search may go on with more in it.
+        stored.remove("untested");
+        current.remove("untested");
         for setting in LATER_SETTINGS {
             if !stored.has(setting) {
                 current.remove(setting);
@@ -57,6 +60,19 @@ mod tests {
         let plan = cluster("");
         let stored = plan.description().unwrap().replace(" = ", "  =  ") + "# padding = 1\n";
         assert!(plan.has_description(&stored).unwrap());
+    }
+
+    #[test]
+    fn a_search_goes_on_after_its_plan_has_accepted_a_gap() {
+        let stored = cluster("").description().unwrap();
+        assert!(cluster("untested = ['out-of-time']").has_description(&stored).unwrap());
+    }
+
+    #[test]
+    fn earlier_releases_have_stored_no_error_share() {
+        // They have dropped it like this objective.
+        let stored = cluster("objectives.p99 = '1s'").description().unwrap();
+        assert!(cluster("objectives.error_share = '30%'").has_description(&stored).unwrap());
     }
 
     #[test]

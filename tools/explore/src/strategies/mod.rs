@@ -2,14 +2,14 @@
 
 mod after_actions;
 mod aim;
-mod around;
+pub(crate) mod around;
 pub(crate) mod calls;
 pub(crate) mod longer_load;
 mod moves;
 mod mutate;
-mod pairs;
+pub(crate) mod pairs;
 mod races;
-mod request_calls;
+pub(crate) mod request_calls;
 mod suspects;
 mod swarm;
 mod sweep;

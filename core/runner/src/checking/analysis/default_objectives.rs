@@ -41,7 +41,8 @@ impl StoredRun {
         let is_bounded = self.plan.objectives.iter().any(|it| matches!(it, Objective::ErrorShare(_)));
         // A script provokes errors on purpose, and judges them itself. Moves skip the operations of calm times.
         let is_meaningless = self.plan.system.driver_properties().has_script || !self.plan.moves.is_empty();
-        let has_other_reason = results.verdict == Verdict::Invalid || results.reasons.len() > results.untested.open().count();
+        let has_other_reason =
+            results.verdict == Verdict::Invalid || results.reasons.len() > results.untested.open().count();
         if is_bounded || is_meaningless || (results.exit_code != 0 && has_other_reason) {
             return;
         }
