@@ -51,7 +51,7 @@ echo "$version" >version
 
 # The archive holds only for the same paths in the same order. These are relative, since the folder will move.
 class_path=client.jar$(LC_ALL=C && printf ':%s' libs/*.jar)
-"$java" -m jdk.compiler/com.sun.tools.javac.Main -nowarn -proc:none -cp "$class_path" -d classes Client.java Training.java ||
+"$java" -m jdk.compiler/com.sun.tools.javac.Main -nowarn -proc:none -cp "$class_path" -d classes ./*.java ||
     fail "the client cannot be compiled; that needs a JDK 17 or later, not only a JRE"
 "$java" -m jdk.jartool/sun.tools.jar.Main --create --file client.jar -C classes .
 

@@ -95,7 +95,7 @@ impl Backend for ComposeBackend {
         let result = local_backend::run_nodes(&nodes, plan, stop, journal)
             .and_then(|()| nodes.failed_helpers()?.into_iter().try_for_each(|note| journal.note(note)));
         let result = report_blocked_hosts(result, nodes.egress.blocked(&docker), journal);
-        if result.is_ok() && system.requires_traffic {
+        if result.is_ok() && plan.system.info().requires_traffic {
             journal.folder().write_json(runner::record::IDLE_NODES_FILE, &nodes.idle_nodes())?;
         }
         if let left @ [_, ..] = &guard.undo().left[..] {

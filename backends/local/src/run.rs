@@ -428,7 +428,7 @@ impl LocalRun<'_> {
                 }
                 RunMessage::Load(load, usage) => {
                     let (report, clients) = *load;
-                    journal.load_ended(&report);
+                    journal.load_ended(&report)?;
                     journal.clients_ended(&report, clients)?;
                     journal.metrics.usage = usage;
                     load_finished = true;

@@ -87,7 +87,7 @@ impl Stages for SimulatedRun<'_, '_> {
         let start = self.nodes.now();
         let answers = self.run_stage(phase, work)?;
         if phase == Phase::Load {
-            self.journal.load_lasted(self.nodes.now().since(start));
+            self.journal.load_lasted(self.nodes.now().since(start))?;
             self.journal.metrics.gauges = self.gauges();
         }
         Ok(answers)

@@ -108,7 +108,7 @@ impl Stages for VirtualStages<'_, '_, '_> {
         };
         if phase == Phase::Load {
             run_state.journal.metrics.gauges = run_state.nodes.gauges();
-            run_state.journal.load_ended(&report);
+            run_state.journal.load_ended(&report)?;
             run_state.journal.clients_ended(&report, self.engine.client_stats().clone())?;
             let shared = &mut *run_state.nodes.shared.borrow_mut();
             shared.stopwatch.charge(CostPart::Load);

@@ -123,6 +123,8 @@ pub struct RunPlan {
     pub accepted: AcceptedGaps,
     /// The assertions that the import of this plan could not translate.
     pub untranslated_assertions: Vec<String>,
+    /// Whether the plan asks for random faults, and none fits into the load.
+    pub(crate) lacks_random_faults: bool,
     /// Whether the load ends once one of them can no longer be met.
     pub(crate) stops_early: bool,
     /// The plan's text with its seed, overrides and defaults filled in. Running it repeats the run.

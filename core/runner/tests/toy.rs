@@ -253,7 +253,7 @@ fn a_new_fault_brings_its_mechanism() {
     assert_eq!(injected.verdict, Verdict::Invalid);
 
     let left_out = run("plain");
-    assert_eq!(left_out.verdict, Verdict::Valid, "{:?}", left_out.reasons);
+    assert_eq!(left_out.verdict, Verdict::Unknown, "{:?}", left_out.reasons);
     assert_eq!(left_out.left_out[0].why, "this testbed has no mechanism for it");
 }
 
@@ -473,7 +473,7 @@ impl Stages for ToyStages<'_, '_> {
         let phase = stage.phase;
         let report = self.engine.run(stage, &Control::new(), |_| {})?;
         if phase == Phase::Load {
-            self.state.borrow_mut().journal.load_ended(&report);
+            self.state.borrow_mut().journal.load_ended(&report)?;
         }
         Ok(self.engine.take_answers())
     }

@@ -234,6 +234,9 @@ pub struct DeploymentInfo {
     /// The nodes that a fault hits only if it names them, such as an application in front of its
     /// databases.
     pub spared_nodes: Vec<NodeId>,
+    /// Whether a fault behind the endpoints counts only if requests reach the node that it breaks.
+    /// The backend then records which nodes had no traffic.
+    pub requires_traffic: bool,
     /// The roles of its nodes, in order; may be empty.
     pub roles: Vec<Role>,
     /// Whether each node must be ready before the next one starts.
@@ -272,6 +275,7 @@ impl DeploymentInfo {
             node_names: Vec::new(),
             auxiliary_nodes: 0,
             spared_nodes: Vec::new(),
+            requires_traffic: false,
             roles: Vec::new(),
             starts_sequentially: false,
             supports_upgrade: false,

@@ -76,6 +76,8 @@ impl fmt::Display for Injection {
 pub struct Schedule {
     /// Sorted by [`Injection::at`], with those that wait from the start last; ids count from 1.
     pub injections: Vec<Injection>,
+    /// Whether the plan asks for random faults, and none fits into the load.
+    pub lacks_random_faults: bool,
 }
 
 impl Schedule {
@@ -121,10 +123,10 @@ impl Schedule {
         };
         let mut planned: Vec<PlannedFault> =
             faults.tables("at").iter().filter_map(|entry| constraints.explicit(entry)).collect();
-        if let Some(random) = faults.table("random") {
-            let drawn = constraints.random(&random, &planned, &mut seed.derive("random").rng());
-            planned.extend(drawn);
-        }
+        let random = faults.table("random");
+        let drawn = random.and_then(|random| constraints.random(&random, &planned, &mut seed.derive("random").rng()));
+        let lacks_random_faults = drawn.as_ref().is_some_and(Vec::is_empty);
+        planned.extend(drawn.into_iter().flatten());
         // Adding a fault that waits from the start changes neither the ids nor the seeds of the others.
         planned.sort_by_key(|it| (it.fault.trigger.as_ref().is_some_and(|it| it.from_start), it.at, it.lasts));
         let numbered = planned.into_iter().zip(1..).map(|(PlannedFault { at, lasts, fault }, id)| Injection {
@@ -137,7 +139,7 @@ impl Schedule {
         // Ids and seeds are kept, so omitting a fault does not affect the others.
         let only: Option<Vec<u64>> = faults.get("only");
         let injections = numbered.filter(|it| only.as_ref().is_none_or(|only| only.contains(&u64::from(it.id))));
-        Schedule { injections: injections.collect() }
+        Schedule { injections: injections.collect(), lacks_random_faults }
     }
 
     /// Reads a fault that is not in the schedule: an entry like those of `[[faults.at]]`, without its
@@ -333,21 +335,22 @@ impl<'k> Constraints<'k> {
         }
     }
 
-    /// Draws the faults of `[faults.random]`, one after another with a gap between them.
-    fn random(&self, random: &Table<'_>, explicit: &[PlannedFault], rng: &mut Rng) -> Vec<PlannedFault> {
+    /// Draws the faults of `[faults.random]`, one after another with a gap between them. Returns
+    /// `None` if the section offers nothing to draw.
+    fn random(&self, random: &Table<'_>, explicit: &[PlannedFault], rng: &mut Rng) -> Option<Vec<PlannedFault>> {
         let gap = random.or_declared::<DurationRange>(RANDOM_SECTION.fields, "gap");
         let lasts = random.or_declared::<DurationRange>(RANDOM_SECTION.fields, "lasts");
         let overlap = random.or_declared::<bool>(RANDOM_SECTION.fields, "overlap");
-        let Some((kinds, targets)) = self.random_choices(random) else { return Vec::new() };
+        let (kinds, targets) = self.random_choices(random)?;
         if !self.random_is_possible(random, &kinds, &targets, gap, lasts, overlap) {
-            return Vec::new();
+            return None;
         }
         let mut planned = Vec::new();
         let mut from = Duration::ZERO;
         while planned.len() < MAX_RANDOM_FAULTS {
             let at = from.saturating_add(rng.duration(gap.min..=gap.max));
             let lasts = rng.duration(lasts.min..=lasts.max);
-            let Some(fault) = self.draw(random, &kinds, &targets, rng) else { return planned };
+            let Some(fault) = self.draw(random, &kinds, &targets, rng) else { return Some(planned) };
             let gap_after_explicit = rng.duration(gap.min..=gap.max);
             let at = if overlap { at } else { after_explicit(at, lasts, explicit, gap_after_explicit) };
             let end = at.saturating_add(lasts);
@@ -361,7 +364,7 @@ impl<'k> Constraints<'k> {
             let help = "make the load phase longer, or `gap`, `lasts` or `faults.recover` shorter";
             random.warning("gap", format!("no random fault fits into {} of load", show_duration(self.load)), help);
         }
-        planned
+        Some(planned)
     }
 
     /// Draws a fault that has an effect on this cluster. If there is none, it reports to the table

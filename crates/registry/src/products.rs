@@ -41,7 +41,7 @@ products! {
     "nats": "plan.toml" "power-cut.toml" "direct-get.toml" "client.py" "replica.py";
     "rabbitmq": "plan.toml" "mirrored.toml" "no-confirms.toml" "client.py";
     "kafka": "plan.toml" "acks-1.toml" "last-replica.toml" "late-end-txn.toml" "load.toml"
-        "build.sh" "Client.java" "Training.java";
+        "build.sh" "Client.java" "InSync.java" "Training.java";
     "mongodb": "plan.toml" "w1.toml" "stale-reads.toml" "client.py" "replace_member.py";
     "consul": "plan.toml" "stale-reads.toml";
     "s3": "plan.toml";

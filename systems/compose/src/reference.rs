@@ -97,7 +97,7 @@ pub(crate) const COMPOSE: Section = Section {
         field(
             "require_traffic",
             "`true` or `false`",
-            "`false`",
+            "`true`",
             "whether a run is `unknown` if [no request has reached](compose.md#drafts) any service that its faults broke",
         ),
         field(

@@ -61,8 +61,6 @@ pub struct ComposeSystem {
     pub image_archives: Vec<String>,
     /// The plan's `ready` and `leader`.
     pub probes: NodeProbes,
-    /// Whether the backend must record which nodes had no traffic.
-    pub requires_traffic: bool,
     /// The published ports that the run leaves to other programs.
     pub foreign_ports: Vec<u16>,
     ready_ports: BTreeMap<String, u16>,
@@ -149,7 +147,7 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
     let image_archives = system.get("images").unwrap_or_default();
     let ready_ports = read_service_ports(system, "ready_ports", project.as_ref());
     let start_first = read_service_ports(system, "start_first", project.as_ref());
-    let requires_traffic = system.get_or_declared(COMPOSE.fields, "require_traffic");
+    info.requires_traffic = system.get_or_declared(COMPOSE.fields, "require_traffic");
     let foreign_ports = system.get("foreign_ports").unwrap_or_default();
     let selection = selection?;
     let is_spared = |node: &NodeId| selection.spared.contains(&selection.nodes[node.index()]);
@@ -169,7 +167,6 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
         keeps_restart_policy,
         image_archives,
         probes,
-        requires_traffic,
         foreign_ports,
         ready_ports,
         start_first,

@@ -386,12 +386,10 @@ pub(crate) fn review(folder: &Folder, accepted: &[String]) -> Review {
         ),
         ..Check::default()
     }));
-    if record.has_recording {
-        let mut untested = UntestedList::default();
-        untested.extend(record.ledger.untested());
-        untested.accept(accepted);
-        review.untested = untested.entries().to_vec();
-    }
+    let mut untested = UntestedList::default();
+    untested.extend(record.ledger.untested());
+    untested.accept(accepted);
+    review.untested = untested.entries().to_vec();
     review.checks.extend(record.never_worked.iter().next().map(|(name, why)| Check {
         model: "requests work alone".into(),
         verdict: Verdict::Unknown,

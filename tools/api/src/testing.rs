@@ -13,7 +13,7 @@ pub(crate) mod restarts;
 
 use crate::abort::{Abort, Sent};
 use crate::engine::TestReport;
-use crate::judging::verdict::NOT_SERVED;
+use crate::judging::verdict::{FAILURE_IN_BODY, NOT_SERVED};
 use crate::record::ledger::TestEnd;
 
 /// How a test has ended that has shown no violation. `None` if the run was stopped.
@@ -23,6 +23,7 @@ fn end_without_violation(report: &TestReport, result: Sent<()>, step: &str) -> O
         (Err(Abort::StageOver), _) => return None,
         (Err(Abort::Failed(why)), _) => blocked(&why),
         _ if report.judged == 0 && report.undecided.contains(NOT_SERVED) => blocked(NOT_SERVED),
+        _ if report.judged == 0 && report.undecided.contains(FAILURE_IN_BODY) => blocked(FAILURE_IN_BODY),
         _ if report.judged == 0 => TestEnd::Impossible,
         (Ok(()), Some(evidence)) => TestEnd::Cleared { wrong: Vec::from_iter(evidence.wrong_parts()).join(", ") },
         (Ok(()), None) => TestEnd::Passed,

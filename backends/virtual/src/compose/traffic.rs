@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use compose_system::ComposeSystem;
 use sut::System;
 use tracer::World;
 
@@ -16,7 +15,9 @@ pub(crate) struct TrafficBaseline {
 impl TrafficBaseline {
     /// `None` unless the plan requires traffic.
     pub fn take(system: &System, world: &World) -> Option<TrafficBaseline> {
-        ComposeSystem::from_deployment(&*system.deployment).filter(|system| system.requires_traffic)?;
+        if !system.info().requires_traffic {
+            return None;
+        }
         let machines = || 0..world.client_node();
         let sent_by = |from| machines().map(|to| world.link_stats(from, to).passed).collect();
         Some(TrafficBaseline { packets: machines().map(sent_by).collect(), endpoints: system.info().serving_nodes() })

@@ -9,7 +9,6 @@ use report::SkippedFault;
 use sut::{RunError, System};
 
 use crate::plan::RunPlan;
-use crate::registry::BackendKind;
 
 /// Why a fault cannot be injected.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,27 +64,17 @@ pub fn leave_out(
 
 /// What decides about a fault before its backend is asked.
 pub(crate) struct FaultSupport {
-    system: System,
-    mechanisms: &'static [&'static fault::FaultKind],
-    virtual_time: bool,
-    has_remote_nodes: bool,
-    traces_programs: bool,
+    pub system: System,
+    pub mechanisms: &'static [&'static fault::FaultKind],
+    pub virtual_time: bool,
+    pub has_remote_nodes: bool,
+    pub traces_programs: bool,
 }
 
 impl FaultSupport {
     pub fn from_plan(plan: &RunPlan) -> FaultSupport {
         let RunPlan { mechanisms, virtual_time, has_remote_nodes, traces_programs, .. } = *plan;
         FaultSupport { system: plan.system.clone(), mechanisms, virtual_time, has_remote_nodes, traces_programs }
-    }
-
-    pub fn from_backend(backend: &BackendKind, system: &System) -> FaultSupport {
-        FaultSupport {
-            system: system.clone(),
-            mechanisms: backend.faults,
-            virtual_time: backend.virtual_time,
-            has_remote_nodes: backend.is_remote,
-            traces_programs: backend.traces_programs,
-        }
     }
 
     /// Why a fault cannot be injected, if it cannot.

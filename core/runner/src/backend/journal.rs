@@ -197,26 +197,29 @@ impl<'a> Journal<'a> {
     }
 
     /// Records the length of a load phase that ends by a count.
-    pub fn load_lasted(&mut self, length: std::time::Duration) {
+    pub fn load_lasted(&mut self, length: std::time::Duration) -> Result<(), RunError> {
         let length = length.as_nanos() as u64;
         if self.ends_by_count && length >= self.record.load_length_ns {
-            self.record.notes.push("the load reached `phases.load` before its `count` or `iterations`".into());
-        } else if self.ends_by_count || (self.has_script && length < self.record.load_length_ns) {
+            let reason = "the load reached `phases.load` before its `count` or `iterations`; raise `phases.load`";
+            return self.untested(Untested::new(report::UntestedKind::OutOfTime, "the rest of the load", reason));
+        }
+        if self.ends_by_count || (self.has_script && length < self.record.load_length_ns) {
             // Intervals are half open, and the last operation may have taken no time.
             self.record.load_length_ns = length + 1;
         }
+        Ok(())
     }
 
     /// Records the statistics of the finished load phase.
-    pub fn load_ended(&mut self, report: &StageReport) {
+    pub fn load_ended(&mut self, report: &StageReport) -> Result<(), RunError> {
         // The engines start a moment after the phase has begun.
         let delay = self.record.load_start_ns.map(|start| report.started.since(Time(start))).unwrap_or_default();
-        self.load_lasted(delay + report.lasted());
+        self.load_lasted(delay + report.lasted())?;
         if self.record.stopped_ns.is_some() {
             self.record.load_length_ns = report.ended.since(report.started).as_nanos() as u64;
             if report.asked == 0 {
                 self.metrics.untrusted = Some("the run was ended before the load".into());
-                return;
+                return Ok(());
             }
         }
         self.metrics.lateness = report.lateness.clone();
@@ -224,6 +227,7 @@ impl<'a> Journal<'a> {
         if !self.record.closed_loop {
             self.metrics.untrusted = report.trust().warning().map(str::to_string);
         }
+        Ok(())
     }
 
     /// Records what the clients have counted and timed in the load phase.

@@ -128,9 +128,9 @@ impl Registry {
         let is_virtual = self.backends.iter().any(|backend| backend.name == plan.testbed && backend.virtual_time);
         let has_own_commands = ["tests", "build", "api.token_command"].iter().any(|it| plan.settings.has(it));
         if !is_virtual || has_own_commands {
-            secrets::register_inherited(&plan);
+            secrets::register_inherited(&plan.effective);
         }
-        secrets::register_written_variables(&plan);
+        secrets::register_written_variables(&plan.settings, &plan.name);
         if secrets::has_placeholder(&plan.settings, &["env"]) {
             // The run is checked by its stored plan, in which variables have no values.
             self.read_stored_plan(&plan.effective)?;
@@ -341,9 +341,8 @@ impl Registry {
         backend: &BackendKind,
     ) -> ScheduleSections {
         let (section, length, nodes) = (root.section("faults"), load.phases.load, topology.nodes);
-        let mut faults =
-            fault::Schedule::for_topology(&self.fault_kinds(), &section, seed.derive("faults"), length, topology)
-                .injections;
+        let fault::Schedule { injections: mut faults, lacks_random_faults } =
+            fault::Schedule::for_topology(&self.fault_kinds(), &section, seed.derive("faults"), length, topology);
         let fault::MoveSchedule { moves, injections, .. } =
             fault::MoveSchedule::from_plan(&self.fault_kinds(), &section, seed.derive("faults"), length, topology);
         let written = Vec::from_iter(section.tables("at").iter().map(|entry| entry.get("at").unwrap_or_default()));
@@ -367,7 +366,7 @@ impl Registry {
             let message = "faults and admin operations come at fixed times, and this load has no fixed length";
             root.error("load", message, "take `count` and `iterations` out, and set `phases.load`");
         }
-        ScheduleSections { faults, drawn, moves, catalog, failovers, regions, admin }
+        ScheduleSections { faults, drawn, lacks_random_faults, moves, catalog, failovers, regions, admin }
     }
 
     fn read_extensions(
@@ -456,6 +455,7 @@ impl PlanSections {
             fault_catalog: schedule.catalog,
             optional_faults: Vec::new(),
             drawn_faults: schedule.drawn,
+            lacks_random_faults: schedule.lacks_random_faults,
             failovers: schedule.failovers,
             faults: schedule.faults,
             moves: schedule.moves,
@@ -602,6 +602,7 @@ fn read_workload(root: &Table<'_>, seed: Seed, backend: &BackendKind) -> Option<
 struct ScheduleSections {
     faults: Vec<Injection>,
     drawn: Vec<u32>,
+    lacks_random_faults: bool,
     moves: Vec<fault::FaultMove>,
     catalog: FaultCatalog,
     failovers: Vec<u32>,

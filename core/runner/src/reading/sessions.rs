@@ -11,8 +11,8 @@ use sut::{FurtherHost, RunError, System};
 use workload::scenario::ScenarioLoad;
 use workload::{Generator, Profile, Workload, scenario};
 
+use crate::reading::remote_writes::{self, RemoteWrites};
 use crate::registry::BackendKind;
-use crate::running::remote_writes::{self, RemoteWrites};
 
 /// The addresses of a system's further hosts, which the load engine numbers after the nodes.
 ///

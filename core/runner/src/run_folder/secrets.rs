@@ -14,8 +14,6 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use sut::{MessageRecord, RunError};
 
-use crate::plan::RunPlan;
-
 mod compat;
 mod late;
 #[cfg(test)]
@@ -62,19 +60,19 @@ pub(crate) fn register(document: &mut Document) {
 }
 
 /// Registers the secrets in our environment, which the programs of a run inherit.
-pub(crate) fn register_inherited(plan: &RunPlan) {
+pub(crate) fn register_inherited(plan_text: &str) {
     let mut secrets = Secrets::default();
-    inherited_variables().iter().for_each(|(name, value)| secrets.add_variable(name, value, &plan.effective));
+    inherited_variables().iter().for_each(|(name, value)| secrets.add_variable(name, value, plan_text));
     plan::secret::register_undeclared(secrets);
 }
 
 /// Registers the secrets that are written out in the `env` tables of a plan. The stored plan keeps
 /// them, so that it runs like the user's file.
-pub(crate) fn register_written_variables(plan: &RunPlan) {
+pub(crate) fn register_written_variables(settings: &EffectivePlan, plan_name: &str) {
     let mut secrets = Secrets::default();
-    for (setting, value) in plan.settings.texts().iter().filter(|(_, value)| !value.contains('{')) {
+    for (setting, value) in settings.texts().iter().filter(|(_, value)| !value.contains('{')) {
         if let Some((_, name)) = setting.split_once(".env.") {
-            secrets.add_variable(name, value, &plan.name);
+            secrets.add_variable(name, value, plan_name);
         }
     }
     plan::secret::register_undeclared(secrets);

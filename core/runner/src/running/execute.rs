@@ -106,7 +106,7 @@ pub(crate) fn run_backend<'a>(
     emit: &'a mut dyn FnMut(&Event),
 ) -> Result<(Journal<'a>, Result<(), RunError>), RunError> {
     let RunRequest { mut plan, runs, stop, command, .. } = request;
-    super::remote_writes::check_scenarios(&plan)?;
+    crate::reading::remote_writes::check_scenarios(&plan)?;
     if let Some(bin) = upgrade_binaries(&plan.faults).find(|bin| sut::find_program(bin).is_none()) {
         return Err(RunError::Unavailable(format!("the program `{bin}` of the upgrade is missing; build it first")));
     }
@@ -130,9 +130,8 @@ pub(crate) fn run_backend<'a>(
     if let Some(snapshot) = &own_snapshot {
         journal.note(format!("the nodes start from the snapshot `{}`", short_path(snapshot)))?;
     }
-    for name in &plan.untranslated_assertions {
-        let reason = "the import could not translate it; write a `check`, and take it out of `untranslated_assertions`";
-        journal.untested(report::Untested::new(report::UntestedKind::UntranslatedAssertion, name, reason))?;
+    for entry in super::known_gaps::of_plan(&plan) {
+        journal.untested(entry)?;
     }
     plan.folder = Some(journal.folder().clone());
     log::debug!("the run `{}` begins on the testbed `{}`", journal.folder().id(), plan.testbed);

@@ -176,6 +176,7 @@ const TYPES: &[(&[JsonType], &[&str])] = &[
             "a size, or a range like `10B..2KiB`",
             "a size, or a range like `16B..16KiB`",
             "growth",
+            "number, or `any`",
             "share",
             "size",
         ],

@@ -221,7 +221,8 @@ fn an_interrupt_keeps_what_is_learnt_and_a_resumed_search_learns_the_rest() {
     assert_eq!(read_json(&folder.join("api.json"))["learning"]["is_unfinished"], true);
     assert!(lock(&api.state).cards.is_empty());
 
-    let mut resumed = api.start_search(&[&slowly[..], &["--times", "1", "--resume", "runs/explore/latest"]].concat());
+    let one_more_run = ["--times", "1", "--set", "untested=['out-of-time']", "--resume", "runs/explore/latest"];
+    let mut resumed = api.start_search(&[&slowly[..], &one_more_run].concat());
     assert_eq!(resumed.0.wait().unwrap().code(), Some(0));
     assert_eq!(read_json(&folder.join("api.json"))["learning"]["is_unfinished"], false);
 }

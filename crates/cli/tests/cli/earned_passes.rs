@@ -90,3 +90,15 @@ fn a_plan_without_a_testbed_gets_one_that_offers_its_faults() {
     assert_eq!(testbed(&[("faults.at", &power_cut)]), "virtual");
     assert_eq!(testbed(&[("faults.at", &power_cut), ("objectives.p99", "1s")]), "loopback");
 }
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn random_faults_that_do_not_fit_and_a_load_that_is_cut_short_are_not_tested() {
+    testkit::require!(virtual time);
+    let bench = bench_with(&format!("testbed = 'virtual'\n{WEB}"));
+    run(&bench, &["faults.random={ kinds = ['partition'], gap = '10s' }"])
+        .expect(2)
+        .says(&["`faults.random` was not tested"]);
+    run(&bench, &["load={ rate = '10/s', count = 1000 }"]).expect(2).says(&["`the rest of the load` was not tested"]);
+    run(&bench, &["load={ rate = '10/s', count = 10 }"]).expect(0);
+}

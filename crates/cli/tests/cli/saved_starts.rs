@@ -152,5 +152,6 @@ fn the_first_start_of_commands_is_repeated_when_a_file_that_it_used_has_changed(
     assert!(run("uno two"));
     aiming::run(&bench, &["fixture.snapshots=own", "phases.load=1s"]).expect(0);
     bench.assize(&["clean"]).expect(0).says(&["saved first starts removed: 1"]);
-    assert_eq!(bench.path("app/own").read_dir().or(bench.path("own").read_dir()).unwrap().count(), 1);
+    let entries = bench.path("app/own").read_dir().or(bench.path("own").read_dir()).unwrap();
+    assert_eq!(entries.filter(|entry| entry.as_ref().unwrap().path().is_dir()).count(), 1);
 }

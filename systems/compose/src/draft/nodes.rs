@@ -98,7 +98,7 @@ impl<'a> DraftedNodes<'a> {
     pub fn settings(&self) -> String {
         let services = format!("# The nodes, which faults hit.\nservices = {}\n", list(&self.shape.services));
         let started = [self.profiles(), self.skip(), self.virtual_time_refusals()].concat();
-        let dependencies = [self.ready_ports(), self.start_first(), self.require_traffic()].concat();
+        let dependencies = [self.ready_ports(), self.start_first()].concat();
         [started, services, self.endpoints(), dependencies, self.jobs(), self.restart_policy()].concat()
     }
 
@@ -212,13 +212,6 @@ impl<'a> DraftedNodes<'a> {
         }
         comment("In virtual time an application loads at once, so it starts only when these ports are open.")
             + &format!("start_first = {}\n", list(&ports))
-    }
-
-    fn require_traffic(&self) -> String {
-        if !self.shape.is_application || self.shape.services.iter().all(|name| self.shape.is_endpoint(name)) {
-            return String::new();
-        }
-        comment("A run is undecided if no request has reached any service that it broke.") + "require_traffic = true\n"
     }
 
     fn needs_probe(&self, it: &Candidate<'_>) -> bool {

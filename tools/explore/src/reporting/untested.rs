@@ -33,6 +33,7 @@ pub(crate) fn collect(plan: &BasePlan, trials: &[Trial], coverage: &Coverage, jo
     // A search that has found a bug may have ended there, and one without a run says so itself.
     if !trials.is_empty() && trials.iter().all(|trial| trial.symptoms().next().is_none()) {
         list.extend(unused_faults(plan, trials, coverage));
+        list.extend(plan.restarts.untested_upgrade(&plan.kinds));
         list.extend(recurring_reasons(trials));
         list.extend(unlearnt_writes(plan));
         let left = tests_without_turn(plan, coverage, &ledger);

@@ -67,7 +67,6 @@ impl BasePlan {
             base.warnings
                 .push("the saved faults do not fit these settings, so the search does not start from them".into());
         }
-        base.warnings.extend(base.restarts.warning(&base.kinds));
         base.warnings.extend(runner::addresses::choose(&plan.system));
         base.check_ranges()?;
         check_known_failures(&base.known_failures)?;

@@ -5,6 +5,8 @@ use std::time::Duration;
 use plan::{EffectivePlan, FromValue, Table};
 
 use super::millis;
+use report::{Untested, UntestedKind};
+
 use crate::case::DrawnFault;
 use crate::kinds::{Kind, ROLLING_RESTART};
 
@@ -30,11 +32,12 @@ impl PlannedRestarts {
         PlannedRestarts { upgrades, grace: entries.iter().filter_map(|entry| entry.get("grace")).max() }
     }
 
-    /// Says that a search with these kinds leaves the upgrade out, if it does.
-    pub(super) fn warning(&self, kinds: &[Kind]) -> Option<String> {
+    /// The upgrade, if a search with these kinds leaves it out.
+    pub fn untested_upgrade(&self, kinds: &[Kind]) -> Option<Untested> {
         let version = self.upgrades.first()?.new_version()?;
-        let warning = format!("the upgrade to `{version}` is left out; add `rolling-restart` to `explore.faults`");
-        (!kinds.contains(&&ROLLING_RESTART)).then_some(warning)
+        let reason = format!("the upgrade to `{version}` is left out; add `rolling-restart` to `explore.faults`");
+        (!kinds.contains(&&ROLLING_RESTART))
+            .then(|| Untested::new(UntestedKind::UnusedFault, ROLLING_RESTART.name, reason))
     }
 }
 

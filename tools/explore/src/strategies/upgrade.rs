@@ -193,6 +193,7 @@ mod tests {
     fn an_upgrade_outside_the_failure_model_is_named() {
         let mut search = upgrade_and_rollback("explore.faults = ['kill']");
         assert_eq!(search.cases(&MIXED_VERSIONS), []);
-        assert!(search.plan.warnings.concat().contains("the upgrade to `new` is left out"));
+        let untested = search.plan.restarts.untested_upgrade(&search.plan.kinds).unwrap();
+        assert!(untested.reason.contains("the upgrade to `new` is left out"));
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use base::Time;
+use base::{NodeId, Time};
 use fault::FlowEffect;
 use history::Phase;
 
@@ -15,8 +15,8 @@ const NOTICEABLE_DELAY: Duration = Duration::from_millis(100);
 
 /// Why none of the run's faults was tested, if requests have reached no service that they broke.
 pub(super) fn reason(run: &EvidenceSource<'_>) -> Option<String> {
-    let is_required = run.plan.settings.values().get("system.require_traffic").is_some_and(|it| it == "true");
-    if !is_required || !run.plan.tests().is_empty() {
+    let system = run.plan.system.info();
+    if !system.requires_traffic || !run.plan.tests().is_empty() {
         return None;
     }
     let faults = || run.faults.iter().filter(|fault| fault.proven);
@@ -25,7 +25,7 @@ pub(super) fn reason(run: &EvidenceSource<'_>) -> Option<String> {
     if !run.history.iter().any(|operation| operation.request.function.is_mutation()) {
         unused.extend(faults().filter(|fault| is_long_delay(run, fault)).flat_map(|fault| fault.nodes.clone()));
     }
-    let endpoints = Vec::from_iter(run.plan.system.info().spared_nodes.iter().map(ToString::to_string));
+    let endpoints = Vec::from_iter(NodeId::all(system.serving_nodes()).map(|node| node.to_string()));
     let mut broken = BTreeSet::new();
     for fault in faults() {
         // A fault on a link may name both its ends.
@@ -35,7 +35,7 @@ pub(super) fn reason(run: &EvidenceSource<'_>) -> Option<String> {
         }
         broken.extend(behind.into_iter().cloned());
     }
-    if !broken.is_subset(&unused) || has_disturbed_requests(run) {
+    if broken.is_empty() || !broken.is_subset(&unused) || has_disturbed_requests(run) {
         return None;
     }
     let names = Vec::from_iter(broken).join("` or `");

@@ -35,7 +35,13 @@ fn better_backend(registry: &Registry, plan: &RunPlan) -> Option<&'static Backen
 
 fn injectable_faults(backend: &BackendKind, plan: &RunPlan) -> usize {
     let Some(offers) = backend.offers else { return 0 };
-    let support = FaultSupport::from_backend(backend, &plan.system);
+    let support = FaultSupport {
+        system: plan.system.clone(),
+        mechanisms: backend.faults,
+        virtual_time: backend.virtual_time,
+        has_remote_nodes: backend.is_remote,
+        traces_programs: backend.traces_programs,
+    };
     let is_offered =
         |fault: &&fault::Injection| fault.spec().effect.commands().is_some() || offers(fault, &plan.system);
     plan.faults.iter().filter(is_offered).filter(|fault| support.obstacle(fault, || None).is_none()).count()

@@ -4,13 +4,14 @@
 
 use std::net::SocketAddr;
 
+use base::escape::shell_word;
 use plan::toml_text::list;
 use plan::{FromValue, Item, ValueError};
 use sut::{Launch, RunError, System};
 use workload::scenario;
 
-use crate::RunPlan;
-use crate::folder::shell_word;
+use crate::backend::addresses;
+use crate::plan::RunPlan;
 
 /// The key of the setting in `[api]` and in `[workload]`.
 pub const SETTING: &str = "allow_remote";
@@ -71,8 +72,8 @@ impl FromValue for RemoteWrites {
 /// resolve is among them.
 pub fn remote_hosts(system: &System) -> Vec<String> {
     let mut hosts = Vec::new();
-    if let Launch::Attached(addresses) = &system.info().launch {
-        let endpoints = crate::addresses::names_before_run(system).into_iter().zip(addresses);
+    if let Launch::Attached(attached) = &system.info().launch {
+        let endpoints = addresses::names_before_run(system).into_iter().zip(attached);
         hosts.extend(endpoints.filter(|(_, address)| !is_local(address)).map(|(name, _)| name));
     }
     let further =
