@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 /// The declaration of the setting, for each kind of system that has it.
 pub const ALLOW_HOSTS: Field = field(
     "allow_hosts",
-    "list of hosts",
+    "a list of hosts",
     "none",
     "the [outside hosts](testbeds.md#outside-hosts) that the nodes may reach: names, addresses, subnets such as \
      `10.1.0.0/16`, and wildcards such as `*.example.com`",
