@@ -91,8 +91,12 @@ fn etcd_is_valid_under_faults_and_its_run_can_be_checked_without_docker() {
         { at = "3s", lasts = "700ms", kind = "delay", delay = "50ms", target = "etcd3" },
     ]"#;
     let image = format!("system.env.ETCD_IMAGE={}", image.0);
-    let (code, results) =
-        bench.run_example("compose/etcd", 1, &[&SHORT[..], &[&image, faults, "phases.load=5s"]].concat());
+    let under_docker = ["testbed=compose", "untested=['delay']"];
+    let (code, results) = bench.run_example(
+        "compose/etcd",
+        1,
+        &[&SHORT[..], &[&image, faults, "phases.load=5s"], &under_docker].concat(),
+    );
     assert_eq!((code, &results["verdict"]), (0, &"valid".into()), "{}", results["reasons"]);
     let faults = Value::from(read_lines(&bench.path("runs/latest/faults.jsonl"))).to_string();
     for evidence in ["→ etcd1: cut ended", "ended with exit code 137", "etcd2 after `docker pause`: paused"] {

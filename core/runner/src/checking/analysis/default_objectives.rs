@@ -1,10 +1,11 @@
 //! The objectives that hold unless the plan has its own: no acknowledged write is lost, and at most
 //! 1 % of the operations fail outside faults. A report shows them only if they are missed.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use base::Time;
-use history::{ErrorKind, Operation};
+use base::{NodeId, Time};
+use history::{ErrorKind, Operation, Outcome};
 use measure::{Measurement, Objective, ObjectiveInputs, ObjectiveStatus, Outcomes, Span};
 use report::{RunResults, Verdict};
 
@@ -73,13 +74,20 @@ impl StoredRun {
             latest_end = latest_end.max(span.end);
             span.end = latest_end;
         }
-        let is_disturbed = |operation: &Operation| {
+        // The calm periods lie between the disturbed spans. Each is numbered by the spans before it.
+        let calm_period = |operation: &Operation| {
             let begun = disturbed.partition_point(|span| span.start <= operation.due);
-            disturbed[..begun].last().is_some_and(|span| operation.due < span.end)
+            disturbed[..begun].last().is_none_or(|span| operation.due >= span.end).then_some(begun)
         };
+        let undisturbed = || {
+            let sent = self.due_in(self.span()).filter(|operation| operation.completion.error != ErrorKind::NeverSent);
+            sent.filter_map(|operation| Some((calm_period(&operation)?, operation)))
+        };
+        // In a scenario every error status is a refusal, so a broken replica would look like a standby.
+        let standbys = if self.plan.generator.sessions().is_some() { BTreeSet::new() } else { standbys(undisturbed()) };
         let mut outcomes = Outcomes::default();
-        for operation in self.due_in(self.span()) {
-            if operation.completion.error != ErrorKind::NeverSent && !is_disturbed(&operation) {
+        for (period, operation) in undisturbed() {
+            if !(is_refusal(&operation) && standbys.contains(&(period, operation.node))) {
                 outcomes.count(&operation);
             }
         }
@@ -102,4 +110,24 @@ impl StoredRun {
         }
         spans
     }
+}
+
+/// The nodes that have refused every write of a calm period, while another node has accepted some.
+fn standbys(operations: impl Iterator<Item = (usize, Operation)>) -> BTreeSet<(usize, NodeId)> {
+    let mut refuses_all = BTreeMap::new();
+    let mut served_periods = BTreeSet::new();
+    for (period, write) in operations.filter(|(_, operation)| operation.request.function.is_mutation()) {
+        *refuses_all.entry((period, write.node)).or_insert(true) &= is_refusal(&write);
+        if write.completion.outcome == Outcome::Ok {
+            served_periods.insert(period);
+        }
+    }
+    refuses_all.retain(|(period, _), refuses| *refuses && served_periods.contains(period));
+    refuses_all.into_keys().collect()
+}
+
+/// Whether the node has said that it does not serve, and that the operation has had no effect.
+fn is_refusal(operation: &Operation) -> bool {
+    operation.completion.outcome == Outcome::Fail
+        && matches!(operation.completion.error, ErrorKind::NoLeader | ErrorKind::Unavailable)
 }
