@@ -52,7 +52,8 @@ fn the_search_finds_an_order_that_is_paid_twice() {
 #[ignore = "needs curl: cargo xtask test"]
 fn the_search_spares_the_link_between_two_nodes_that_share_the_load() {
     testkit::require!(PROGRAMS);
-    let settings = ["system.roles.provider.clients=true", "explore.faults=['http-error', 'delay']"];
+    let settings =
+        ["system.roles.provider.clients=true", "explore.faults=['http-error', 'delay']", "untested=['http-error']"];
     let summary = explore(&with_example(), &["--times=4"], &settings);
     assert_eq!(summary["verdict"], "valid", "{summary}");
     assert_eq!(summary["faults_by_kind"]["http-error"], 0);
