@@ -8,6 +8,8 @@ seed = 1
 testbed = "virtual"
 load.rate = "20/s"
 phases = { warmup = "0s", load = "2s" }
+# The server fails its third request on purpose.
+objectives.error_share = "5%"
 system = { kind = "command", nodes = 1, start = "/usr/bin/python3 library.py {ip} {port} BUG" }
 "#;
 
