@@ -1,7 +1,7 @@
 //! The objectives that hold unless the plan has its own: no acknowledged write is lost, and at most
 //! 1 % of the operations fail outside faults. A report shows them only if they are missed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use base::{NodeId, Time};
@@ -83,8 +83,7 @@ impl StoredRun {
             let sent = self.due_in(self.span()).filter(|operation| operation.completion.error != ErrorKind::NeverSent);
             sent.filter_map(|operation| Some((calm_period(&operation)?, operation)))
         };
-        // In a scenario every error status is a refusal, so a broken replica would look like a standby.
-        let standbys = if self.plan.generator.sessions().is_some() { BTreeSet::new() } else { standbys(undisturbed()) };
+        let standbys = self.standbys(undisturbed());
         let mut outcomes = Outcomes::default();
         for (period, operation) in undisturbed() {
             if !(is_refusal(&operation) && standbys.contains(&(period, operation.node))) {
@@ -92,6 +91,32 @@ impl StoredRun {
             }
         }
         outcomes
+    }
+
+    /// The nodes that were standbys in each calm period: they have refused all its writes, and some
+    /// other node has not.
+    fn standbys(&self, operations: impl Iterator<Item = (usize, Operation)>) -> BTreeSet<(usize, NodeId)> {
+        // In a scenario every error status is a refusal, so a broken replica would look like a standby.
+        if self.plan.generator.sessions().is_some() {
+            return BTreeSet::new();
+        }
+        let is_write = |operation: &Operation| operation.request.function.is_mutation();
+        // Any failed read is `fail`. Only a write, of any period, shows that the node's error means a refusal.
+        let refused_writes = self.due_in(self.span()).filter(|operation| is_write(operation) && is_refusal(operation));
+        let refusing_nodes = BTreeSet::from_iter(refused_writes.map(|write| write.node));
+        let mut refusing = BTreeSet::new();
+        let mut accepting = BTreeSet::new();
+        for (period, operation) in operations.filter(|(_, operation)| refusing_nodes.contains(&operation.node)) {
+            if is_refusal(&operation) {
+                refusing.insert((period, operation.node));
+            } else if is_write(&operation) {
+                accepting.insert((period, operation.node));
+            }
+        }
+        let standbys = &refusing - &accepting;
+        let count_in = |period: usize| standbys.iter().filter(|standby| standby.0 == period).count();
+        let serving_nodes = self.plan.system.info().serving_nodes();
+        standbys.iter().copied().filter(|(period, _)| count_in(*period) < serving_nodes).collect()
     }
 
     /// An operation that is in flight when a fault begins may fail too.
@@ -110,20 +135,6 @@ impl StoredRun {
         }
         spans
     }
-}
-
-/// The nodes that have refused every write of a calm period, while another node has accepted some.
-fn standbys(operations: impl Iterator<Item = (usize, Operation)>) -> BTreeSet<(usize, NodeId)> {
-    let mut refuses_all = BTreeMap::new();
-    let mut served_periods = BTreeSet::new();
-    for (period, write) in operations.filter(|(_, operation)| operation.request.function.is_mutation()) {
-        *refuses_all.entry((period, write.node)).or_insert(true) &= is_refusal(&write);
-        if write.completion.outcome == Outcome::Ok {
-            served_periods.insert(period);
-        }
-    }
-    refuses_all.retain(|(period, _), refuses| *refuses && served_periods.contains(period));
-    refuses_all.into_keys().collect()
 }
 
 /// Whether the node has said that it does not serve, and that the operation has had no effect.
