@@ -1,5 +1,8 @@
 """Sells the tickets of `tickets.db` in the current folder. Two concurrent requests may get the same one."""
-import http.server, json, sqlite3, sys
+import http.server
+import json
+import sqlite3
+import sys
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
