@@ -8,8 +8,6 @@ seed = 1
 testbed = "virtual"
 load.rate = "20/s"
 phases = { warmup = "0s", load = "2s" }
-# The server fails its third request on purpose.
-objectives.error_share = "5%"
 system = { kind = "command", nodes = 1, start = "/usr/bin/python3 library.py {ip} {port} BUG" }
 "#;
 
@@ -23,7 +21,8 @@ fn only_a_resource_that_is_gone_is_a_lost_write() {
     let run = |resource: &str, bug: &str| {
         let workload = ::openapi::draft_workload(LIBRARY, Some(resource)).expect("a draft");
         bench.write("plan.toml", &(HEAD.replace("BUG", bug) + &workload.sections));
-        bench.assize(&["run", "plan.toml"])
+        // The server fails its third request on purpose.
+        bench.assize(&["run", "plan.toml", "--set", "objectives.error_share=5%"])
     };
     for resource in ["/books", "/gifts", "/orders"] {
         run(resource, "none").expect(0);

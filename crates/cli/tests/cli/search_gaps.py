@@ -64,7 +64,8 @@ class Handler(BaseHTTPRequestHandler):
         append("access.log", self.path)
         ROUTES.get(self.path, list)()
         status = enter(self.path, form) if form else 200
-        members = {"members": open("users").read().split()} if self.path == "/members" and os.path.exists("users") else {}
+        has_members = self.path == "/members" and os.path.exists("users")
+        members = {"members": open("users").read().split()} if has_members else {}
         body = json.dumps({"ok": True, **members}).encode()
         self.send_response(status)
         if form and status == 200:
