@@ -1,25 +1,8 @@
-//! Fuzzes private modules of `assize audit` directly, because their callers need a running cluster.
+//! Fuzzes the parsers of `assize audit` directly, because their callers need a running cluster.
 
-#![allow(dead_code)]
+use audit::{bytes, credentials, ecosystem, osv};
 
 use crate::input::{Target, parts, texts};
-
-#[path = "../../tools/audit/src/bytes.rs"]
-pub mod bytes;
-#[path = "../../tools/audit/src/credentials.rs"]
-mod credentials;
-#[path = "../../tools/audit/src/checks/advisories/cvss.rs"]
-mod cvss;
-#[path = "../../tools/audit/src/checks/advisories/ecosystem.rs"]
-mod ecosystem;
-#[path = "../../tools/audit/src/checks/malformed/mutate.rs"]
-mod mutate;
-#[path = "../../tools/audit/src/checks/advisories/osv.rs"]
-mod osv;
-#[path = "../../tools/audit/src/outcome.rs"]
-pub mod outcome;
-#[path = "../../tools/audit/src/checks/advisories/version.rs"]
-mod version;
 
 /// An OSV advisory with its ranges and CVSS vector, then a version.
 pub const ADVISORY: Target = (advisory, || {
@@ -68,6 +51,6 @@ fn mutation(bytes: &[u8]) {
     }
     // The audit mutates only requests that a client has sent, and none is empty.
     for seed in (0..16).filter(|_| !bytes.is_empty()) {
-        mutate::mutate(bytes, 256, &mut base::Seed(seed).rng());
+        audit::mutate(bytes, 256, &mut base::Seed(seed).rng());
     }
 }

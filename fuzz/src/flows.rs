@@ -1,38 +1,13 @@
-//! The packets that faults on one link read. The switch finds these modules here too.
+//! Fuzzes the faults that read the TCP packets of a link.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 
 use fault::{CallFilter, FAULTS, Flow, FlowEffect, Schedule, StreamToxic, Topology, ToxicKind};
+use testbed::flows::segment::{ACK, TcpSegment};
+use testbed::flows::{AddressedToxic, Ipv6Translator, PayloadFilter, PayloadInterceptor, ToxicRelay};
 
 use crate::http::error_filter;
 use crate::input::{SEPARATOR, Target, parts};
-
-#[rustfmt::skip] // It would look for the tests in the wrong folder.
-#[path = "../../crates/testbed/src/flows/http.rs"]
-mod http;
-#[rustfmt::skip]
-#[path = "../../crates/testbed/src/flows/call_faults.rs"]
-mod call_faults;
-#[allow(dead_code, reason = "only the testbed asks for the evidence")]
-#[path = "../../crates/testbed/src/flows/interceptor.rs"]
-pub mod interceptor;
-#[path = "../../crates/testbed/src/flows/ipv6.rs"]
-mod ipv6;
-#[path = "../../crates/testbed/src/flows/packet.rs"]
-pub mod packet;
-#[path = "../../crates/testbed/src/flows/relayed_connection.rs"]
-mod relayed_connection;
-#[path = "../../crates/testbed/src/flows/segment.rs"]
-mod segment;
-#[path = "../../crates/testbed/src/flows/send_queue.rs"]
-mod send_queue;
-#[rustfmt::skip]
-#[path = "../../crates/testbed/src/flows/toxic_relay.rs"]
-pub mod toxic_relay;
-
-use interceptor::{PayloadFilter, PayloadInterceptor};
-use segment::{ACK, TcpSegment};
-use toxic_relay::{AddressedToxic, ToxicRelay};
 
 pub const TCP_SEGMENT: Target = (intercept, || {
     let [client, server] = [1, 2].map(|port| SocketAddrV4::new(Ipv4Addr::LOCALHOST, port));
@@ -53,7 +28,7 @@ fn intercept(input: &[u8]) {
 }
 
 fn translate(input: &[u8]) {
-    let mut translator = ipv6::Ipv6Translator::default();
+    let mut translator = Ipv6Translator::default();
     let Some(translated) = translator.translate(input) else { return };
     for segment in translator.translate_back(&translated).unwrap_or_default() {
         assert!(translator.translate(&segment).is_some());

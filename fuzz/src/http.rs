@@ -6,13 +6,6 @@ use http_driver::http_request::{RequestStart, read_request};
 
 use crate::input::{Target, files, texts};
 
-#[allow(dead_code)]
-#[path = "../../tools/fault-api/src/http/message.rs"]
-mod fault_api;
-#[allow(dead_code)]
-#[path = "../../tools/recorder/src/tap.rs"]
-mod recorder;
-
 pub const RESPONSE: Target = (response, || {
     let coded = |coding: &str, body: &[u8]| {
         [format!("HTTP/1.0 200 OK\r\nContent-Encoding: {coding}\r\n\r\n").as_bytes(), body].concat()

@@ -1,30 +1,20 @@
 //! Fuzzes local inputs: frames at the packet switch, job outputs, files of the workload `files`,
 //! and request paths of `assize serve`.
 
-#![allow(dead_code)]
-
 use std::io::Read;
 
 use base::{Seed, Time};
 use run_index::RunsFolder;
+use testbed::flows::packet;
+use testbed::{Forwarder, Host};
 
-use crate::flows::packet;
 use crate::input::{Target, parts, scratch, scratch_file, texts, with_text};
-
-#[path = "../../crates/testbed/src/namespaces/forwarder.rs"]
-mod forwarder;
-#[path = "../../crates/testbed/src/namespaces/host.rs"]
-mod host;
-#[path = "../../drivers/job/src/records.rs"]
-mod records;
-#[path = "../../drivers/files/src/shared.rs"]
-mod shared;
-
-use host::Host;
 
 pub const FRAME: Target = (frames, || {
     let frame = |to: [u8; 6], kind: [u8; 2]| {
-        [&to[..], &Host(1).mac(), &kind, &[0x45, 0, 0, 40, 0, 0, 0, 0, 64, 6], &[0; 30]].concat()
+        let tcp_header_length = [0x50];
+        let headers = [&[0x45, 0, 0, 40, 0, 0, 0, 0, 64, 6][..], &[0; 22], &tcp_header_length, &[0; 7]].concat();
+        [&to[..], &Host(1).mac(), &kind, &headers].concat()
     };
     vec![frame(Host(2).switched_mac(), [8, 0]), frame([0xff; 6], [8, 6])]
 });
@@ -34,7 +24,7 @@ pub const OUTPUT: Target = (outputs, || vec![b"a,1\nb\t2\nb\t2\n\xf5a,2\nc 3".in
 pub const SITE_PATH: Target = (site_path, || texts(&["run/log", "run/../../outside", "run/link", "/run//./log"]));
 
 fn frames(input: &[u8]) {
-    let mut switch = forwarder::Forwarder::new(&[Host(1), Host(2), Host(3)], Seed(1).rng());
+    let mut switch = Forwarder::new(&[Host(1), Host(2), Host(3)], Seed(1).rng());
     parts(input).for_each(|frame| switch.accept(Time::ZERO, frame.into()));
     while switch.take_due(Time::MAX).is_some() {}
     packet::to_reset(input);
@@ -49,8 +39,8 @@ fn frames(input: &[u8]) {
 
 fn outputs(input: &[u8]) {
     let (baseline, output) = (parts(input).next().unwrap_or_default(), parts(input).nth(1).unwrap_or_default());
-    drop(records::compare(&scratch_file("baseline", baseline), &scratch_file("output", output)));
-    drop(shared::read(&scratch(""), "baseline"));
+    drop(job_driver::compare_outputs(&scratch_file("baseline", baseline), &scratch_file("output", output)));
+    drop(files_driver::read_shared_file(&scratch(""), "baseline"));
 }
 
 /// No path may lead out of the runs folder.

@@ -8,15 +8,9 @@
 
 use std::sync::LazyLock;
 
-#[allow(dead_code)]
-#[path = "../../tools/api/src"]
-mod api {
-    pub mod file;
-}
 mod audit;
 mod call_decoders;
 mod clients;
-mod copied;
 mod flows;
 mod histories;
 mod http;
@@ -26,14 +20,6 @@ mod local;
 #[cfg(fuzzing)]
 mod mutator;
 mod mysql_replies;
-#[allow(dead_code)]
-#[path = "../../tools/node-metrics/src"]
-mod node_metrics {
-    pub mod exposition;
-    pub mod labels;
-    pub mod sample;
-    pub mod selector;
-}
 mod own_models;
 mod padding;
 mod plans;
@@ -42,11 +28,10 @@ mod protocols;
 mod runs;
 mod sandbox;
 mod simulator;
+mod small_parsers;
 mod tools;
 mod watcher;
 
-// The included audit modules import these as `crate::bytes` and `crate::outcome`.
-use self::audit::{bytes, outcome};
 use input::Target;
 
 const TARGETS: &[(&str, Target)] = &[
@@ -105,7 +90,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("go-table", programs::GO_TABLE),
     ("image-archive", images::ARCHIVE),
     ("image-layer", images::LAYER),
-    ("packet", copied::PACKET),
+    ("packet", small_parsers::PACKET),
     ("frame", local::FRAME),
     ("tcp-segment", flows::TCP_SEGMENT),
     ("watched-segments", watcher::SEGMENTS),
@@ -117,8 +102,8 @@ const TARGETS: &[(&str, Target)] = &[
     ("turn-calls", call_decoders::TURNS),
     ("output", local::OUTPUT),
     ("site-path", local::SITE_PATH),
-    ("proc", copied::PROC),
-    ("line", copied::LINE),
+    ("proc", small_parsers::PROC),
+    ("line", small_parsers::LINE),
 ];
 
 static CHOSEN: LazyLock<&(&str, Target)> = LazyLock::new(|| {

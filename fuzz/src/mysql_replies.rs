@@ -1,13 +1,8 @@
 //! What MariaDB and MySQL send to the client of `crates/stores`.
 
-#[allow(dead_code)]
-#[path = "../../crates/stores/src/mysql/packets.rs"]
-mod packets;
-#[path = "../../crates/stores/src/mysql/public_key.rs"]
-mod public_key;
+use stores::mysql_packets::{LoginPacket, PacketCodec, QueryReply};
+use stores::mysql_public_key::PublicKey;
 
-use self::packets::{LoginPacket, PacketCodec, QueryReply};
-use self::public_key::PublicKey;
 use crate::input::{Target, parts};
 
 pub const REPLY: Target = (reply, seeds);

@@ -1,12 +1,8 @@
 //! Fuzzes the reader of the functions in the programs that run in virtual time.
 
-use crate::input::Target;
+use tracer::{go_functions, symbols};
 
-#[path = "../../crates/tracer/src/inspect/go_functions.rs"]
-mod go_functions;
-#[allow(dead_code)]
-#[path = "../../crates/tracer/src/inspect/symbols.rs"]
-mod symbols;
+use crate::input::Target;
 
 /// Executables and libraries.
 pub const ELF: Target = (elf, || vec![std::fs::read("/bin/true").unwrap()]);

@@ -1,17 +1,10 @@
 //! Fuzzes Compose files, suites, command-line arguments and program output.
 
+use node_metrics::{Exposition, SeriesSelector};
+use run::over::Over;
 use test_output::{junit, summary};
 
 use crate::input::{Target, files, scratch_file, texts, with_text};
-use crate::node_metrics::exposition::Exposition;
-use crate::node_metrics::selector::SeriesSelector;
-
-#[allow(dead_code)]
-#[path = "../../tools/suite/src/condition.rs"]
-mod condition;
-#[allow(dead_code)]
-#[path = "../../crates/cli/src/over.rs"]
-mod over;
 
 /// An OpenAPI or Swagger file, from which a workload is drafted.
 pub const OPENAPI: Target = (
@@ -42,21 +35,13 @@ fn openapi_files(text: &str) {
 
 /// The file of the workload `api`, and the placeholders in its requests.
 pub const API_FILE: Target = (
-    |bytes| with_text(bytes, api_file),
+    |bytes| with_text(bytes, api_workload::fill_api_file),
     || {
         texts(&Vec::from_iter(
             include_str!("../../docs/reference/api.md").split("```").filter_map(|it| it.strip_prefix("toml")),
         ))
     },
 );
-
-fn api_file(text: &str) {
-    let Ok(file) = crate::api::file::ApiFile::parse("api.toml", text) else { return };
-    drop(file.to_toml());
-    for operation in file.usable_operations() {
-        drop(operation.request.fill(&|name| Some(name.into())));
-    }
-}
 
 /// A HAR file, whose requests get the values of other responses.
 pub const RECORDING: Target =
@@ -176,9 +161,9 @@ fn test_report(text: &str) {
 
 fn argument(text: &str) {
     let _ = (url_load::LoadTarget::parse(text), url_load::basic_authorization(text), url_load::redacted(text));
-    let _ = (report::compare::CompareGate::parse(text), over::Over::parse(text), text.parse::<suite::Shard>());
+    let _ = (report::compare::CompareGate::parse(text), Over::parse(text), text.parse::<suite::Shard>());
     let results = serde_json::json!({"a": [{"b": 1}, {"b": "c"}, {"b": [null]}]});
-    let _ = (run_index::parse_time(text), condition::Condition::parse(text).map(|it| it.check(&results)));
+    let _ = (run_index::parse_time(text), suite::Condition::parse(text).map(|it| it.check(&results)));
 }
 
 fn log_text(text: &str) {

@@ -311,7 +311,7 @@ fn parse(arguments: &[String]) -> Result<(Vec<&str>, Option<u64>), String> {
     let (mut names, mut runs) = (Vec::new(), None);
     let mut rest = arguments.iter();
     while let Some(argument) = rest.next() {
-        if argument == "--times" || argument == "--runs" {
+        if argument == "--times" {
             let number = rest.next().and_then(|text| text.parse().ok()).filter(|runs| *runs > 0);
             runs = Some(number.ok_or("`--times` needs a number of at least 1")?);
         } else if exists(argument) {

@@ -176,7 +176,7 @@ fn the_modules_of_the_api_tester_import_each_other_in_no_circle() {
 /// `world` imports every part, so no part can know `World`.
 #[test]
 fn the_modules_of_the_tracer_import_each_other_in_no_circle() {
-    assert_no_circle(TRACER, &["compat", "probe", "unsupported"]);
+    assert_no_circle(TRACER, &["probe", "unsupported"]);
 }
 
 #[test]

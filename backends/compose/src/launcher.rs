@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use base::{NodeId, Time};
 use compose_system::{Egress, ImageHealthchecks, StartCondition};
-use local_backend::{LocalNodes as _, not_ready};
+use local_backend::{HealthChecks as _, not_ready};
 use runner::Stop;
 use runner::fixture::{ServiceLauncher, StepFailure};
 use runner::logs::log_ending;

@@ -1,9 +1,13 @@
-//! The backend that runs the services of a Compose file as Docker containers, by the wall clock.
+//! The backend that runs the services of a Compose file as Docker containers, in real time.
 //!
-//! A run gets a project of its own. `networks` gives each service a fixed address, `mounts` copies
-//! what the services could write to, and `rewrite` puts both into the file that `launcher` hands to
-//! Compose. Before that, `egress` closes the routes out. Then the local backend's run loop drives `containers`, which injects faults through the
-//! engine and through `filter`. The registry of runs removes the project, however the run ends.
+//! Each run gets its own Compose project, which is removed however the run ends.
+//!
+//! - `networks` gives each service a fixed address, and `mounts` copies the files that the services
+//!   could write to.
+//! - `rewrite` puts those addresses and copies into a new Compose file, and `launcher` starts it.
+//! - `egress` blocks connections to outside hosts before any container starts.
+//! - `containers` is driven by the local backend's run loop. It injects faults through the Docker
+//!   engine and through the packet rules in `filter`.
 
 #![forbid(unsafe_code)]
 
@@ -13,6 +17,8 @@ use fault::{ClusterView, FaultAction, Injection, Requirement};
 use runner::{Backend, BackendKind, Journal, RunPlan, Stop, Unsupported, leave_out};
 use sut::{RunError, System, Transport};
 use testbed::DockerProject;
+
+pub use self::packets::proc_table_number;
 
 mod addresses;
 mod containers;
@@ -130,14 +136,14 @@ fn unsupported(
     no_filter: &dyn Fn() -> Option<Unsupported>,
 ) -> Option<Unsupported> {
     let hint = "describe the system by commands (`kind = \"command\"`), or take the fault out";
-    let mut needs = injection.spec().kind.needs.iter();
+    let mut needs = injection.spec.kind.needs.iter();
     if let Some(need) = needs.find(|need| !matches!(need, Requirement::ProcessControl | Requirement::LinkRules)) {
         return Some(Unsupported::new(&format!("it needs {need}, which Docker does not give"), hint));
     }
     if let Some(obstacle) = upgrades::unsupported(injection, project) {
         return Some(obstacle);
     }
-    if injection.spec().flows().is_some() || injection.spec().kind.name == fault::DNS.name {
+    if injection.spec.flows().is_some() || injection.spec.kind.name == fault::DNS.name {
         return no_filter();
     }
     let hint = "for `delay`, `flaky` and `bandwidth`, name the link with `from` or `port`";

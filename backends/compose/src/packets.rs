@@ -27,12 +27,13 @@ impl PacketMeter {
 fn received_packets(pid: u32) -> Option<u64> {
     let protocols = fs::read_to_string(format!("/proc/{pid}/net/snmp")).ok()?;
     let devices = fs::read_to_string(format!("/proc/{pid}/net/dev")).ok()?;
-    let segments = number_in(&protocols, "Tcp:", 9)?;
-    let datagrams = number_in(&protocols, "Udp:", 0)?;
-    let own_packets = number_in(&devices, "lo:", 1)?;
+    let segments = proc_table_number(&protocols, "Tcp:", 9)?;
+    let datagrams = proc_table_number(&protocols, "Udp:", 0)?;
+    let own_packets = proc_table_number(&devices, "lo:", 1)?;
     Some((segments + datagrams).saturating_sub(own_packets))
 }
 
-fn number_in(table: &str, row: &str, column: usize) -> Option<u64> {
+/// The number in a column of the named row, in a table such as `/proc/net/snmp`.
+pub fn proc_table_number(table: &str, row: &str, column: usize) -> Option<u64> {
     table.lines().find_map(|line| line.trim().strip_prefix(row)?.split_whitespace().nth(column)?.parse().ok())
 }

@@ -23,7 +23,7 @@ pub(crate) struct ReplacedLog {
 
 /// Why a fault cannot be injected, if it is an upgrade that this Compose would fail at halfway.
 pub(crate) fn unsupported(injection: &Injection, project: &ComposeProject) -> Option<Unsupported> {
-    injection.spec().effect.rolling_restart()?.image.as_ref()?;
+    injection.spec.effect.rolling_restart()?.image.as_ref()?;
     let reason = "Compose 1 cannot recreate a container on Docker Engine 26 or later";
     let hint = "install Compose 2 or later (`docker compose`), or run it in virtual time: `--set testbed=virtual`";
     (!project.source.program.can_recreate()).then(|| Unsupported::new(reason, hint))
@@ -31,7 +31,7 @@ pub(crate) fn unsupported(injection: &Injection, project: &ComposeProject) -> Op
 
 /// Pulls the images that the engine lacks, so that no service is down during a download.
 pub(crate) fn pull_images(plan: &RunPlan, docker: &DockerProject) -> Result<(), RunError> {
-    for image in plan.faults.iter().filter_map(|fault| fault.spec().effect.rolling_restart()?.image.clone()) {
+    for image in plan.faults.iter().filter_map(|fault| fault.spec.effect.rolling_restart()?.image.clone()) {
         let found =
             docker.run(["image", "inspect", "--", &image]).or_else(|_| docker.run(["pull", "--quiet", "--", &image]));
         found

@@ -65,7 +65,7 @@ impl FaultMechanism<LocalCluster<'_>> for Actions {
                 return FaultEvidence::cut_off_action(node, &name);
             }
             let evidence = thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-            let has_ended = !cluster.deployed.is_running(node) && cluster.deployed.unexpected_exit(node).is_some();
+            let has_ended = !cluster.deployed.is_running(node) && cluster.deployed.node_exit(node).is_some();
             if has_reached_node && has_ended && !evidence.holds {
                 return FaultEvidence::exit_during_action(node, &name);
             }

@@ -123,11 +123,11 @@ impl Cluster for LocalCluster<'_> {
     }
 
     fn traffic(&mut self) -> Traffic {
-        self.deployed.traffic()
+        self.deployed.as_link_traffic().map(|links| links.traffic()).unwrap_or_default()
     }
 
     fn packet_traffic(&mut self) -> PacketTraffic {
-        self.deployed.packet_traffic()
+        self.deployed.as_link_traffic().map(|links| links.packet_traffic()).unwrap_or_default()
     }
 
     fn leader(&mut self) -> Option<NodeId> {
@@ -196,17 +196,17 @@ impl FlowNetwork for LocalCluster<'_> {
 
     fn begin_flow(&mut self, fault: u32, flow: &Flow) -> Result<(), String> {
         log::debug!("fault #{fault} applies {flow:?}");
-        self.deployed.begin_flow(fault, flow)
+        self.deployed.as_flow_control().ok_or("a fault on one link is not possible here")?.begin_flow(fault, flow)
     }
 
     fn end_flow(&mut self, fault: u32, flow: &Flow) -> Result<u64, String> {
-        self.deployed.end_flow(fault, flow)
+        self.deployed.as_flow_control().map_or(Ok(0), |nodes| nodes.end_flow(fault, flow))
     }
 
     fn end_call_flow(&mut self, fault: u32, flow: &Flow) -> Result<CallFilter, String> {
         let filter = match self.deployed.as_flow_control() {
             Some(nodes) => nodes.end_call_flow(fault, flow)?,
-            None => self.deployed.end_flow(fault, flow).map(|_| None)?,
+            None => None,
         };
         filter.ok_or_else(|| "its calls were not decoded".into())
     }

@@ -145,7 +145,9 @@ impl CommandHost for LocalCluster<'_> {
 
     fn delayed_logs(&mut self) -> Vec<OutputLine> {
         let mut lines = Vec::new();
-        self.deployed.timed_logs(self.epoch, &mut |line| lines.push(line));
+        if let Some(logs) = self.deployed.as_delayed_logs() {
+            logs.timed_logs(self.epoch, &mut |line| lines.push(line));
+        }
         lines
     }
 }

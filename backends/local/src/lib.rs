@@ -1,9 +1,12 @@
-//! The backend that runs nodes as processes of this machine, by the wall clock.
+//! The backend that runs nodes as processes on this machine, in real time. The crate `testbed`
+//! provides the processes, links and network namespaces.
 //!
-//! The crate `testbed` provides the processes, links and namespaces. Here `deploy` brings a system
-//! up on them, `run` coordinates the threads of a run, and `cluster` and `stages` implement the
-//! runner's traits. `load_agents` hands the load to agents. [`run_nodes`] and [`claim`] also serve
-//! the other backends that run by the wall clock.
+//! - `deploy` starts a system on the testbed.
+//! - `run` coordinates the threads of a run.
+//! - `cluster` and `stages` implement the runner's traits.
+//! - `load_agents` distributes the load over agents.
+//!
+//! The other backends that run in real time reuse [`run_nodes`] and [`claim`].
 
 #![forbid(unsafe_code)]
 
@@ -20,7 +23,6 @@ mod assertion_terminals;
 mod cluster;
 mod command_faults;
 mod commands;
-mod compat;
 mod deploy;
 mod dns;
 mod launcher;
@@ -37,8 +39,6 @@ mod stages;
 mod support;
 mod usage;
 
-#[doc(hidden)]
-pub use compat::*;
 pub use launcher::{exit_hint, node_exit, not_ready};
 pub use load_agents::{AGENT_KIND, serve_as_agent};
 pub use nodes::{
@@ -65,7 +65,7 @@ pub const LOOPBACK: BackendKind = {
 /// [`BackendKind::faults`] of all backends that share [`run_nodes`].
 pub const MECHANISM_FAULTS: &[&fault::FaultKind] = &[&fault::ACTION];
 
-/// The same for those that implement [`LocalNodes::begin_flow`].
+/// The same for those that implement [`FlowControl`].
 pub const FLOW_AND_MECHANISM_FAULTS: &[&fault::FaultKind] =
     &[&fault::ACTION, &fault::RESET, &fault::LOST_REPLY, &fault::HTTP_ERROR];
 
@@ -95,7 +95,6 @@ fn read(network: Network, plan: &Table<'_>) -> Box<dyn Backend> {
 
 /// How the nodes are connected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Network {
     /// On 127.0.0.1, through relays if the system's frames are known.
     Loopback,

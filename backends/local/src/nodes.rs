@@ -1,15 +1,14 @@
 //! The [`LocalNodes`] trait: what the run loop needs of nodes that run by the wall clock, be they
 //! processes or containers.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use base::NodeId;
-use fault::{FaultAction, Flow, Injection};
+use fault::{FaultAction, Injection};
 use runner::logs::NodeExit;
-use runner::startup::NotReady;
-use runner::{FaultEvidence, PacketTraffic, Stop, Traffic, Unsupported};
+use runner::{FaultEvidence, Stop, Unsupported};
 use sut::{RunError, Site, System};
-use testbed::{ClientNamespace, Footprint, RunTag};
+use testbed::{ClientNamespace, RunTag};
 
 pub use self::capabilities::{
     ClientPlacement, DelayedLogs, DnsControl, FlowControl, HealthChecks, HostProcesses, LinkTraffic, ResourceMeter,
@@ -17,7 +16,6 @@ pub use self::capabilities::{
 };
 
 mod capabilities;
-mod compat;
 
 /// The nodes of one run on this machine. Several threads of [`run_nodes`](crate::run_nodes) use
 /// them at once.
@@ -56,21 +54,16 @@ pub trait LocalNodes: Sync {
     /// Called after the last phase. Brings each node's log in the run folder up to date.
     fn finish(&self);
 
-    /// Describes how a node has ended without a fault. It is called after [`finish`](Self::finish), once
+    /// How a node has ended without a fault. It is called after [`finish`](Self::finish), once
     /// [`is_running`](Self::is_running) has returned false, or at any time for a node with `system.restart`.
-    fn unexpected_exit(&self, node: NodeId) -> Option<String>;
-
-    /// That exit as data. The default has only its description to go by.
-    fn node_exit(&self, node: NodeId) -> Option<NodeExit> {
-        self.unexpected_exit(node).map(NodeExit::from_description)
-    }
+    fn node_exit(&self, node: NodeId) -> Option<NodeExit>;
 
     // Capabilities.
 
     /// As [`Cluster::prepare_fault`](runner::Cluster::prepare_fault). The default allows the faults
     /// that need only the required methods.
     fn prepare_fault(&self, _system: &System, injection: &Injection) -> Option<Unsupported> {
-        let needs_more = injection.spec().kind.needs.iter().any(|need| *need != fault::Requirement::ProcessControl);
+        let needs_more = injection.spec.kind.needs.iter().any(|need| *need != fault::Requirement::ProcessControl);
         let reason = "on this testbed a test can request only faults of processes";
         needs_more.then(|| Unsupported::new(reason, "put the fault into the plan, or choose another `testbed`"))
     }
@@ -124,6 +117,30 @@ pub trait LocalNodes: Sync {
     fn as_services(&self) -> Option<&dyn Services> {
         None
     }
+}
 
-    compat::released_node_methods!();
+/// Shortcuts for the capabilities that have many callers.
+impl dyn LocalNodes + '_ {
+    /// The network namespace of the clients. Without [`ClientPlacement`] it is assize's own.
+    pub fn clients(&self) -> ClientNamespace {
+        self.as_client_placement().map(ClientPlacement::clients).unwrap_or_default()
+    }
+
+    /// The network namespace of the load. Without [`ClientPlacement`] it is assize's own.
+    pub fn load_namespace(&self) -> ClientNamespace {
+        self.as_client_placement().map(ClientPlacement::load_namespace).unwrap_or_default()
+    }
+
+    /// The port of this name on a node. Without [`FlowControl`] it is that of the layout.
+    pub fn port(&self, node: NodeId, name: &str) -> Option<u16> {
+        match self.as_flow_control() {
+            Some(nodes) => nodes.port(node, name),
+            None => Some(self.site().layout.address(node, name)?.port()),
+        }
+    }
+
+    /// The ids of a node's processes. Without [`HostProcesses`] there are none.
+    pub fn process_ids(&self, node: NodeId) -> Vec<u32> {
+        self.as_host_processes().map(|nodes| nodes.process_ids(node)).unwrap_or_default()
+    }
 }

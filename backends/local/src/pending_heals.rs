@@ -18,7 +18,6 @@ pub(crate) const PROVE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The commands that heal one node. They are expanded, except for `{env.NAME}`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct HealCommand {
     /// The version of the file.
     pub(crate) format: u32,

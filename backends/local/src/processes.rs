@@ -81,10 +81,6 @@ impl LocalNodes for DeployedSystem {
         self.heal();
     }
 
-    fn unexpected_exit(&self, node: NodeId) -> Option<String> {
-        self.node_exit(node).map(|exit| exit.description)
-    }
-
     fn node_exit(&self, node: NodeId) -> Option<NodeExit> {
         DeployedSystem::unexpected_exit(self, node)
     }

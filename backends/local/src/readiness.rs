@@ -34,6 +34,6 @@ impl PendingReadiness {
     /// Waits for the result.
     pub(crate) fn finish(self, deployed: &dyn LocalNodes) -> Result<(), NotReady> {
         self.thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
-        deployed.health(self.node)
+        deployed.as_health_checks().map_or(Ok(()), |checks| checks.health(self.node))
     }
 }

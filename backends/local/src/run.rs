@@ -251,14 +251,17 @@ impl LocalRun<'_> {
 
     /// The recorder reports a full disk. Here it only costs the timeline some lines.
     fn follow_logs(&self, mut follower: LogFollower) {
-        let delay = self.deployed.log_delay();
+        let delayed_logs = self.deployed.as_delayed_logs();
+        let delay = delayed_logs.map_or(Some(Duration::ZERO), |logs| logs.log_delay());
         let (nodes, mut is_over) = (delay.map_or(0, |_| self.system.nodes()), false);
         while !is_over {
             is_over = self.is_over();
             let _ = follower.look(Time::ZERO + self.epoch.elapsed(), nodes, delay.unwrap_or_default());
             std::thread::sleep(LogFollower::INTERVAL);
         }
-        self.deployed.timed_logs(self.epoch, &mut |line| drop(follower.push(&line)));
+        if let Some(logs) = delayed_logs {
+            logs.timed_logs(self.epoch, &mut |line| drop(follower.push(&line)));
+        }
     }
 
     /// Returns where the samples of the nodes go.

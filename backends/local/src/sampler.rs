@@ -105,8 +105,9 @@ fn repeat(pace: SamplingPace, should_stop: &dyn Fn() -> bool, mut record: impl F
 }
 
 fn sample(deployed: &dyn LocalNodes, epoch: Instant) -> Vec<ResourceSample> {
+    let Some(meter) = deployed.as_resource_meter() else { return Vec::new() };
     let at_ns = epoch.elapsed().as_nanos() as u64;
-    let sampled = deployed.footprints();
+    let sampled = meter.footprints();
     let footprint = |sampled: testbed::Footprint| ResourceSample {
         at_ns,
         node: sampled.node.to_string(),
@@ -114,7 +115,7 @@ fn sample(deployed: &dyn LocalNodes, epoch: Instant) -> Vec<ResourceSample> {
         memory: sampled.memory,
         files: sampled.files,
         threads: Some(sampled.threads),
-        disk: deployed.disk_bytes(sampled.node),
+        disk: meter.disk_bytes(sampled.node),
         cpu_ns: Some(sampled.cpu.as_nanos() as u64),
     };
     sampled.into_iter().map(footprint).collect()

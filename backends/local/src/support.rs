@@ -14,18 +14,18 @@ pub(crate) fn unsupported(
     injection: &Injection,
     system: &System,
 ) -> Option<Unsupported> {
-    let kind = injection.spec().kind;
+    let kind = injection.spec.kind;
     if let Some(need) = kind.needs.iter().find(|need| matches!(need, Requirement::Clock | Requirement::Disk)) {
         let reason = format!("it needs {need}, which processes on this machine do not leave to us");
         let hint = match system.deployment.state_machines() {
-            Some(_) if !injection.spec().effect.fails_disks() && injection.spec().effect.damages_file().is_none() => {
+            Some(_) if !injection.spec.effect.fails_disks() && injection.spec.effect.damages_file().is_none() => {
                 "run it in the simulated world: `--set testbed=simulated`"
             }
             _ => "run it in virtual time: `--set testbed=virtual`",
         };
         return Some(Unsupported::new(&reason, hint));
     }
-    if injection.spec().flows().is_some() && !capabilities.contains(&Capability::has(fault::RESET.name)) {
+    if injection.spec.flows().is_some() && !capabilities.contains(&Capability::has(fault::RESET.name)) {
         return Some(Unsupported::new("on loopback all traffic has the same addresses", &Namespaces::way_in()));
     }
     let actions = injection.actions(&ClusterView::new(system.nodes(), Some(NodeId(0))));
@@ -44,7 +44,7 @@ pub(crate) fn unsupported(
 
 /// Whether network namespaces can inject a fault.
 pub(crate) fn namespaces_offer(injection: &Injection, _: &System) -> bool {
-    !injection.spec().kind.needs.iter().any(|need| matches!(need, Requirement::Clock | Requirement::Disk))
+    !injection.spec.kind.needs.iter().any(|need| matches!(need, Requirement::Clock | Requirement::Disk))
 }
 
 /// The same for loopback, which can break only the links that run through its relays.
@@ -56,7 +56,7 @@ pub(crate) fn loopback_offers(injection: &Injection, system: &System) -> bool {
         _ => true,
     };
     let actions = injection.actions(&ClusterView::new(system.nodes(), Some(NodeId(0))));
-    namespaces_offer(injection, system) && injection.spec().flows().is_none() && actions.iter().all(is_possible)
+    namespaces_offer(injection, system) && injection.spec.flows().is_none() && actions.iter().all(is_possible)
 }
 
 /// Whether this action needs the testbed's capability `fault`, whichever kind of fault it comes

@@ -69,7 +69,7 @@ impl<'a> UsageMeter<'a> {
     pub(crate) fn begin(&self) {
         let syncs =
             self.poll_syncs().into_iter().map(|(node, value)| (node, RestartingCounter::starting_at(value))).collect();
-        let (nodes, messages) = (self.read_cpu(), self.deployed.messages());
+        let (nodes, messages) = (self.read_cpu(), self.count_messages());
         let began = UsageBaseline { nodes, messages, bench: process_cpu(), at: Instant::now() };
         *lock(&self.counts) = UsageCounters { began: Some(began), syncs };
     }
@@ -90,7 +90,7 @@ impl<'a> UsageMeter<'a> {
     /// thread.
     pub(crate) fn end(&self, generator: Duration) -> Option<Usage> {
         self.sample();
-        let (now, bench, messages) = (self.read_cpu(), process_cpu(), self.deployed.messages());
+        let (now, bench, messages) = (self.read_cpu(), process_cpu(), self.count_messages());
         let state = lock(&self.counts);
         let began = state.began.as_ref()?;
         let usage = |node: NodeId| NodeUsage {
@@ -126,8 +126,14 @@ impl<'a> UsageMeter<'a> {
         self.deployed.clients().run_inside(|| syncs.collect())
     }
 
+    fn count_messages(&self) -> u64 {
+        self.deployed.as_link_traffic().map_or(0, |links| links.messages())
+    }
+
     fn read_cpu(&self) -> BTreeMap<NodeId, Duration> {
-        NodeId::all(self.system.nodes()).filter_map(|node| Some((node, self.deployed.cpu(node)?))).collect()
+        NodeId::all(self.system.nodes())
+            .filter_map(|node| Some((node, self.deployed.as_resource_meter()?.cpu(node)?)))
+            .collect()
     }
 }
 

@@ -118,12 +118,12 @@ impl SimulatedBackend {
 pub fn world(settings: &SimulatedBackend, plan: &RunPlan) -> Result<World, RunError> {
     let refuse =
         |what: String, hint: &str| Err(RunError::Unavailable(format!("testbed `{NAME}` cannot do {what}; {hint}")));
-    let kinds = || plan.faults.iter().map(|injection| injection.spec().kind);
+    let kinds = || plan.faults.iter().map(|injection| injection.spec.kind);
     if let Some(kind) = kinds().find(|kind| kind.needs.iter().any(|need| !SUPPORTED.contains(need))) {
         return refuse(format!("`{}`", kind.name), "take the fault out, or choose another testbed");
     }
-    if let Some(injection) = plan.faults.iter().find(|injection| injection.spec().effect.damages_file().is_some()) {
-        return refuse(format!("`{}`: its nodes have no files", injection.spec().kind.name), "choose `virtual`");
+    if let Some(injection) = plan.faults.iter().find(|injection| injection.spec.effect.damages_file().is_some()) {
+        return refuse(format!("`{}`: its nodes have no files", injection.spec.kind.name), "choose `virtual`");
     }
     if plan.check.stop {
         return refuse("`check.stop`: it checks when the load is over, which is soon".into(), "take it out");
@@ -146,10 +146,10 @@ fn unsupported(injection: &Injection, plan: &RunPlan) -> Option<Unsupported> {
     }
     let reason = "simulated disks can be slow or full, but do not fail";
     let hint = "run it in virtual time: `--set testbed=virtual`";
-    if injection.spec().effect.damages_file().is_some() {
+    if injection.spec.effect.damages_file().is_some() {
         return Some(Unsupported::new("simulated nodes have no files", hint));
     }
-    injection.spec().effect.fails_disks().then(|| Unsupported::new(reason, hint))
+    injection.spec.effect.fails_disks().then(|| Unsupported::new(reason, hint))
 }
 
 const START_TIMEOUT: Duration = Duration::from_secs(20);

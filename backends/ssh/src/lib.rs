@@ -1,11 +1,16 @@
-//! The backend that runs nodes on other hosts through the user's OpenSSH, by the wall clock.
+//! The backend that runs nodes on other hosts, in real time, through the user's OpenSSH client.
 //!
-//! The controller starts a copy of assize on each host (`connection`), sends it the files that the
-//! plan names (`plan_files`) and lets it check the host (`prepare`). Then the local backend's run
-//! loop drives `nodes`, which turns each start and fault into a request (`protocol`). `deployment`
-//! runs the probes that are commands on the hosts.
+//! The controller is the process that the user has started. Its modules are:
 //!
-//! [`host`] is the other end. It undoes everything when the controller is gone or silent.
+//! - `connection` starts a copy of assize on each host.
+//! - `plan_files` sends that copy the files that the plan names, and `prepare` has it check the
+//!   host.
+//! - `nodes` is driven by the local backend's run loop. It turns each start of a node and each
+//!   fault into a request, as defined in `protocol`.
+//! - `deployment` runs the probe commands on the hosts.
+//!
+//! [`host`] is the code that runs on each host. It undoes all its changes when the controller
+//! disconnects or stops responding.
 
 #![forbid(unsafe_code)]
 

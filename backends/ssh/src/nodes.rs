@@ -197,10 +197,6 @@ impl LocalNodes for RemoteNodes {
         self.call_all::<()>(&Request::Fetch(FetchScope::Logs));
     }
 
-    fn unexpected_exit(&self, node: NodeId) -> Option<String> {
-        self.node_exit(node).map(|exit| exit.description)
-    }
-
     fn node_exit(&self, node: NodeId) -> Option<NodeExit> {
         let state = self.inspect(node).ok()?;
         match state.ended_program {

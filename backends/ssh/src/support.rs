@@ -48,7 +48,7 @@ pub(crate) fn refuse_node_folder(folder: &Path, site: &Site) -> Result<(), RunEr
 
 /// Why these hosts cannot inject a fault.
 pub(crate) fn unsupported(injection: &Injection, plan: &RunPlan, hosts: &[HostCheck]) -> Option<Unsupported> {
-    let mut needs = injection.spec().kind.needs.iter();
+    let mut needs = injection.spec.kind.needs.iter();
     if let Some(need) = needs.find(|need| matches!(need, Requirement::Clock | Requirement::Disk)) {
         let reason = format!("it needs {need}, which other hosts do not give");
         return Some(Unsupported::new(&reason, "run it in virtual time: `--set testbed=virtual`"));

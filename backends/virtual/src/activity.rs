@@ -13,7 +13,6 @@ const WARM_UP_MS: u64 = 500;
 /// The content of `activity.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Activity {
     /// The intercepted system calls of all nodes.
     pub calls: u64,
@@ -33,7 +32,6 @@ pub struct Activity {
 
 /// The functions of one executable or library.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ReachedFunctions {
     /// How many it has.
     pub functions: usize,

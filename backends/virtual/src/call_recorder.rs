@@ -69,7 +69,6 @@ impl CallRecorder {
                 let Some(record) = log.get_mut(id) else { return };
                 record.fault = self.faults.get(&fault).cloned();
             }
-            _ => {}
         }
     }
 }

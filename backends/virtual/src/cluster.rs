@@ -502,7 +502,7 @@ impl Cluster for VirtualCluster<'_> {
     }
 
     fn prepare_fault(&mut self, injection: &Injection) -> Option<Unsupported> {
-        if self.system.fixture.is_saved_start && DESTRUCTIVE_FAULTS.contains(&injection.spec().kind.name) {
+        if self.system.fixture.is_saved_start && DESTRUCTIVE_FAULTS.contains(&injection.spec.kind.name) {
             return Some(Unsupported::new("the nodes began with saved disks", "set `virtual.saved_start = false`"));
         }
         crate::network::unsupported(injection, self.system)

@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 /// The content of `cost.json`, which the runs of a search have.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct RunCost {
     /// The seconds of each part.
     pub seconds: BTreeMap<CostPart, f64>,
@@ -27,7 +26,6 @@ pub struct RunCost {
 /// A part of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum CostPart {
     /// Finding images, and making or finding the saved start.
     Preparation,

@@ -34,7 +34,7 @@ pub(crate) fn notes(system: &System, site: &Site) -> Vec<String> {
 }
 
 /// The variables that a shell command reads without setting them.
-fn inherited_variables(command: &str) -> Vec<&str> {
+pub fn inherited_variables(command: &str) -> Vec<&str> {
     let is_name = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
     let read = command.split('$').skip(1).filter_map(|rest| rest.trim_start_matches('{').split(|c| !is_name(c)).next());
     let is_set = |name: &str| {

@@ -36,7 +36,6 @@ const THREAD_START: &str = "start";
 /// Events of one kind and context whose subjects differ only in numbers.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct CrashPoint {
     /// The kind, as in `faults.at[].after`.
     pub event: String,
@@ -59,7 +58,6 @@ pub struct CrashPoint {
 /// One time that a crash point was reached. The same run with a fault that has this `node` and
 /// `nth`, and `from_start`, has its fault there.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Occurrence {
     /// The name of the node.
     pub node: String,

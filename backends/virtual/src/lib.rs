@@ -30,6 +30,7 @@ pub use self::compose::{clean_images, movable_nodes};
 use self::connections::{ConnectionOwner, SharedState};
 use self::cost::{CostPart, RunCost, Stopwatch};
 use self::early_end::EarlyEnd;
+pub use self::environment::inherited_variables;
 use self::event_loop::VirtualRun;
 use self::host::ProgramHost;
 use self::private_copies::PrivateCopies;
@@ -45,7 +46,6 @@ mod call_recorder;
 mod checkout;
 pub mod checkpoints;
 mod cluster;
-mod compat;
 mod compose;
 mod connections;
 mod console;
@@ -621,7 +621,7 @@ fn supported_ports(plan: &RunPlan) -> Result<Vec<PortSpec>, RunError> {
 fn require_available(plan: &RunPlan, wall_clock: bool) -> Result<(), RunError> {
     const MACHINE_FAULTS: &[&str] =
         &["clock", "full-disk", "slow-disk", "failing-disk", "power-cut", "flip-bit", "truncate-file"];
-    let mut names = plan.faults.iter().map(|injection| injection.spec().kind.name);
+    let mut names = plan.faults.iter().map(|injection| injection.spec.kind.name);
     if let Some(name) = names.find(|name| wall_clock && MACHINE_FAULTS.contains(name)) {
         let text = format!("`{name}` needs virtual time; take `testbed = \"{WALL_CLOCK_TESTBED}\"` out");
         return Err(RunError::Unavailable(text));
@@ -683,8 +683,7 @@ fn world(
         sync: (settings.sync.min, settings.sync.max),
         shuffle: settings.shuffle,
         shortest_sleep: MIN_SLEEP,
-        power_cuts: plan.may_request_faults()
-            || plan.faults.iter().any(|injection| injection.spec().effect.cuts_power()),
+        power_cuts: plan.may_request_faults() || plan.faults.iter().any(|injection| injection.spec.effect.cuts_power()),
     });
     let mut world = world.map_err(|error| setup_error(&error))?;
     world.isolate_from_caller();
@@ -728,7 +727,7 @@ fn run_phases(
     let scheduler = FaultScheduler::from_plan(plan);
     let options = plan.engine_options(site);
     // Such a fault does not wait until the leader is known.
-    let hits_follower = plan.faults.iter().any(|fault| fault.spec().target == fault::FaultTarget::Follower);
+    let hits_follower = plan.faults.iter().any(|fault| fault.spec.target == fault::FaultTarget::Follower);
     let early_end = settings.takes_shortcuts.then(|| EarlyEnd::from_plan(plan, settings.failover));
     let (mut phases, system) = PhaseRunner::new(plan);
     let mut nodes = VirtualCluster::new(system, site, &folder, Rc::clone(shared));

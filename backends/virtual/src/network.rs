@@ -8,16 +8,16 @@ use tracer::World;
 
 /// Why a fault is unsupported in virtual time; `None` if it is supported.
 pub(crate) fn unsupported(injection: &Injection, system: &System) -> Option<Unsupported> {
-    if !injection.spec().effect.lies().is_empty() {
+    if !injection.spec.effect.lies().is_empty() {
         return Some(Unsupported::new("traced programs cannot be made Byzantine", "choose `simulated` or `loopback`"));
     }
-    let needs_name_server = [fault::DNS.name, fault::NEW_ADDRESS.name].contains(&injection.spec().kind.name);
+    let needs_name_server = [fault::DNS.name, fault::NEW_ADDRESS.name].contains(&injection.spec.kind.name);
     if needs_name_server && system.transport() != Transport::Containers {
         let hint = "describe the system by a Compose file, or take the fault out";
         return Some(Unsupported::new("only the services of a Compose project have a name server", hint));
     }
     let rule = injection.link_faults(system.nodes()).packets;
-    if system.transport() == Transport::Stdio && (!rule.is_clear() || injection.spec().flows().is_some()) {
+    if system.transport() == Transport::Stdio && (!rule.is_clear() || injection.spec.flows().is_some()) {
         let hint = "use `delay`, `loss` or `partition`, without `from` and `port`";
         return Some(Unsupported::new("nodes without sockets exchange messages, not packets", hint));
     }

@@ -124,7 +124,6 @@ impl PendingReadiness {
                     parts.extend(all.into_iter().rev());
                     None
                 }
-                Some(_) => return Some(Err(failure(ReadinessProbe::NONE.into()))),
             };
         }
     }
@@ -197,7 +196,6 @@ impl PendingCall {
                 Err(error) => PendingCall::Done(Err(tracer::setup_hint(&error))),
             },
             NodeCall::Done(text) => PendingCall::Done(Ok(text)),
-            _ => PendingCall::Done(Err("this kind of call is not possible in virtual time".into())),
         }
     }
 

@@ -9,7 +9,6 @@ pub(crate) fn has_recording(plan: &RunPlan) -> bool {
 
 /// Whether a fixture or a job may put keys into a Redis, which a saved start would lose. That is a guess: the
 /// first replay then goes without a saved start, and shows whether it is so.
-#[doc(hidden, alias = "internal")]
 pub fn may_fill_redis(plan: &RunPlan) -> bool {
     let Some(system) = ComposeSystem::from_deployment(&*plan.system.deployment) else { return false };
     let has_setup = plan.settings.has("fixture.setup") || !system.selection.jobs.is_empty();

@@ -63,7 +63,7 @@ pub fn obstacle(plan: &RunPlan) -> Option<&'static str> {
         Some("`{secret.NAME}`, `{tls.NAME}` and `{seed}` differ in each run")
     } else if plan.settings.has("fixture.snapshots") {
         Some("the plan has `fixture.snapshots`")
-    } else if plan.faults.iter().any(|fault| DESTRUCTIVE_FAULTS.contains(&fault.spec().kind.name)) {
+    } else if plan.faults.iter().any(|fault| DESTRUCTIVE_FAULTS.contains(&fault.spec.kind.name)) {
         Some("a fault destroys stored data")
     } else {
         None
@@ -147,7 +147,7 @@ fn run_first_start(
     plan.client.connections = None;
     plan.client.timeout = PRELOAD_TIMEOUT;
     plan.system.fixture.saves_start = true;
-    let folder = runner::snapshot::run_setup_with(plan, backend, stop, scratch, &mut |event| {
+    let folder = runner::snapshot::run_setup(plan, backend, stop, scratch, &mut |event| {
         if let Event::Phase { phase, .. } = event
             && phase.starts_with("preload")
         {

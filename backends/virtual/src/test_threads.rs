@@ -32,7 +32,6 @@ const GO_THREADS: (&str, &str) = ("GOMAXPROCS", "8");
 /// The content of `test-threads.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct TestThreads {
     /// With `virtual.functions`: what threads ran while they could race, by executable or library.
     /// System calls have the empty name.

@@ -12,7 +12,6 @@ use crate::verdict::CustomVerdict;
 
 /// What is known beside the history.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct CheckScope {
     /// The faults that have taken effect; `None` if they are not known.
     pub faults: Option<Vec<FaultInterval>>,

@@ -20,7 +20,6 @@ pub trait ModelProgram {
 
 /// A mistake in a model or a rule. It says nothing about the system.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ModelError {
     /// One line.
     #[serde(rename = "error")]
@@ -43,7 +42,6 @@ impl ModelError {
 
 /// A fault, as rules see it.
 #[derive(Clone, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct FaultInterval {
     /// `kill`, `partition`.
     pub kind: String,

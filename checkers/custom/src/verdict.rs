@@ -16,7 +16,6 @@ mod compat;
 
 /// What a user's model and rules say about a history. It is `valid` if all fields are empty.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct CustomVerdict {
     pub(crate) violations: Vec<Violation>,
     /// Why a part of the history has no verdict.
@@ -47,7 +46,6 @@ pub(crate) struct Violation {
 /// What the lines of a violation say, as data. What is not known, or does not apply, is empty.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ViolationFacts {
     /// The operation that got a wrong answer: `book(hour=9)`.
     pub call: String,

@@ -20,7 +20,6 @@ use history::{Outcome, Phase};
 mod tests;
 
 /// A task that was submitted, with any outcome.
-#[non_exhaustive]
 pub struct Task {
     /// `None` if the history has only one key.
     pub key: Option<i64>,
@@ -44,7 +43,6 @@ pub struct Task {
 
 /// What has become of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum TaskStatus {
     /// Its `add` failed or has an unknown outcome, so it need not be done.
     NotAccepted,

@@ -83,7 +83,7 @@ impl Data {
     }
 
     pub fn of_lists(transactions: &Transactions, facts: &Facts) -> Data {
-        Data::from_lists(transactions, facts)
+        Data::new(transactions, facts)
     }
 }
 

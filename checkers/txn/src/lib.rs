@@ -275,7 +275,7 @@ fn search(transactions: &Transactions, options: &Options) -> (TxnReport, ProofIn
     if open && facts.ambiguous.is_none() {
         let data = match &reads {
             Some(reads) if !lists => solve::Data::from_registers(&facts, reads),
-            _ => solve::Data::from_lists(transactions, &facts),
+            _ => solve::Data::new(transactions, &facts),
         };
         order = solve_version_order(transactions, &mut facts, &data, &mut undecided, &mut commit_orders, options);
     }

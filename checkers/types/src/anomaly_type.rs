@@ -5,7 +5,6 @@ macro_rules! anomaly_types {
     ($(#[doc = $about:literal] $variant:ident = $name:literal, $title:literal;)*) => {
         /// The kind of an anomaly, of any checker.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        #[non_exhaustive]
         pub enum AnomalyType {
             $(#[doc = $about] $variant,)*
         }

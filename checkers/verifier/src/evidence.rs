@@ -10,7 +10,6 @@ use crate::values;
 /// What a checker offers as proof. None of it is trusted. A key that appears nowhere is claimed to
 /// be proven by the order of its values, which the verifier finds itself.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct Evidence {
     /// For keys that needed a search: a linearization order.
     pub orders: BTreeMap<u32, Vec<u32>>,

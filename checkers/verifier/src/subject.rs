@@ -12,7 +12,6 @@ use crate::observed;
 
 /// A history of any kind. Operations are numbered in order of invocation, from 0.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub enum HistoryRef<'a> {
     /// Registers.
     Registers(&'a History),

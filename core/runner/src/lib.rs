@@ -4,15 +4,17 @@
 //! The flow, one folder for each step:
 //!
 //! 1. `reading`: [`Registry::read_plan`] gives a [`RunPlan`], which `plan` defines.
-//! 2. `running`: [`execute`] runs it, and the [`PhaseRunner`] takes it through its phases. Also
-//!    [`trial`], [`snapshot`] and [`seeds`].
-//! 3. `faults`: the [`FaultScheduler`] starts and heals them, some with a [`FaultMechanism`].
-//! 4. `run_folder`: the [`Folder`] holds each [`record`] and [`Event`], and no [`secrets`]. Also
-//!    [`prune`].
-//! 5. `checking`: the [`oracles`] look at what the nodes have left, and [`analysis`] turns the folder
-//!    into results, the same now and later. Also [`export`].
+//! 2. `running`: [`execute`] runs the plan, and the [`PhaseRunner`] takes it through its phases.
+//!    [`trial`], [`snapshot`] and [`seeds`] are here too.
+//! 3. `faults`: the [`FaultScheduler`] starts and heals faults. Some kinds need a
+//!    [`FaultMechanism`] from the backend.
+//! 4. `run_folder`: the [`Folder`] stores each [`record`] and [`Event`], with [`secrets`] redacted.
+//!    [`prune`] deletes old runs that passed.
+//! 5. `checking`: the [`oracles`] inspect what the nodes have left behind, and [`analysis`]
+//!    computes the results from the folder alone, so a later check gives the same answer.
+//!    [`export`] converts a run to other formats.
 //!
-//! What plugs into the flow, through the `registry`:
+//! These parts plug in through the `registry`:
 //!
 //! - `backend`: a [`Backend`] runs the nodes. It offers its [`Stages`] to the phases and its
 //!   [`Cluster`] to the faults, and writes to the [`Journal`]. Backends share parts such as
@@ -27,7 +29,6 @@
 
 mod backend;
 mod checking;
-mod compat;
 mod extension;
 mod faults;
 mod plan;
@@ -49,6 +50,7 @@ pub use backend::interface::{
 pub use backend::journal::{Journal, tick_event};
 pub use backend::leader::LeaderTracker;
 pub use backend::log_follower::LogFollower;
+pub use backend::replicas::logs::parse_replica_log_entry;
 pub use backend::snapshot_cache::{CachedSnapshot, SnapshotCache};
 pub use backend::stop::Stop;
 pub use backend::{addresses, fixture, leader, logs, machine, online, startup, tls};
@@ -57,8 +59,6 @@ pub use checking::evidence::load::TOO_FEW_CLIENTS;
 pub use checking::history_check::HistoryChecker;
 pub use checking::interim_check::InterimCheck;
 pub use checking::{analysis, export, oracles};
-#[doc(hidden)]
-pub use compat::*;
 pub use extension::command_host::{CommandHost, Foreground, HostCommand};
 pub use extension::fault_control::{FaultControl, FaultState, FaultStatus};
 pub use extension::fault_settings::FaultRequest;

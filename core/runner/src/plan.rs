@@ -97,9 +97,6 @@ pub struct RunPlan {
     pub fault_policy: FaultPolicy,
     /// The settings of tools and backends.
     pub extensions: ExtensionSettings,
-    /// A copy of one entry of `extensions`, kept for compatibility.
-    #[doc(hidden)]
-    pub explore: fault::SearchSpace,
     /// Where nodes and clients are, if the plan says so.
     pub regions: Option<Regions>,
     /// The admin operations, timed from the start of the load phase.
@@ -147,7 +144,6 @@ pub struct RunPlan {
 
 /// The settings of `[faults]` that apply while the faults are injected and checked.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct FaultPolicy {
     /// Whether a fault without effect is dropped, instead of making the run `unknown`.
     pub optional: bool,
@@ -242,7 +238,7 @@ impl RunPlan {
     pub fn is_optional_fault(&self, id: u32) -> bool {
         self.fault_policy.optional
             || self.optional_faults.contains(&id)
-            || self.faults.iter().any(|fault| fault.id == id && fault.spec().optional)
+            || self.faults.iter().any(|fault| fault.id == id && fault.spec.optional)
     }
 
     /// Creates the hooks of the extensions for a new run.
@@ -316,7 +312,6 @@ impl RunPlan {
 
 /// How long each phase is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PhaseSettings {
     /// Load before measuring, without faults.
     pub warmup: Duration,

@@ -16,7 +16,6 @@ pub(crate) type LoadPlan = fn(&str, &str) -> Result<(String, String), String>;
 
 /// Everything that plans can name.
 #[derive(Clone, Copy)]
-#[non_exhaustive]
 pub struct Registry {
     /// The values of `system.kind`.
     pub systems: &'static [SystemKind],
@@ -31,7 +30,7 @@ pub struct Registry {
 
 impl Registry {
     /// A registry with at least one backend.
-    pub const fn from_lists(
+    pub const fn new(
         systems: &'static [SystemKind],
         drivers: &'static [DriverKind],
         backends: &'static [BackendKind],
@@ -81,7 +80,7 @@ impl Registry {
     pub fn backend_for(&self, plan: &RunPlan) -> Result<Box<dyn Backend>, RunError> {
         let kind = self.find_backend(plan.testbed, plan.system.transport());
         let kind = kind.ok_or_else(|| RunError::NotFound(format!("no testbed `{}` runs this system", plan.testbed)))?;
-        Ok((kind.read)(&plan.edited_settings()?.document().root(), true))
+        Ok((kind.read)(&plan.settings.document().root(), true))
     }
 }
 
@@ -90,7 +89,6 @@ impl Registry {
 type ReadBackend = fn(&Table<'_>, bool) -> Box<dyn Backend>;
 
 /// The registry entry of a backend.
-#[non_exhaustive]
 pub struct BackendKind {
     /// Its name as `testbed` in plans.
     pub name: &'static str,

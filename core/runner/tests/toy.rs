@@ -43,7 +43,7 @@ static BACKENDS: &[BackendKind] = &[
     BackendKind::new("plain", "the same, without faults of its own", read_backend),
 ];
 static REGISTRY: Registry =
-    Registry::from_lists(SYSTEMS, DRIVERS, BACKENDS, &[BUDGET, WATCHER], |_, name| Err(format!("no plan `{name}`")));
+    Registry::new(SYSTEMS, DRIVERS, BACKENDS, &[BUDGET, WATCHER], |_, name| Err(format!("no plan `{name}`")));
 
 #[test]
 fn a_new_backend_and_a_new_driver_need_no_change_to_the_core() {

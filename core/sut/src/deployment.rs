@@ -17,8 +17,6 @@ use crate::outside::{AllowedHosts, OutsideStore};
 use crate::probe::{LeaderProbe, NodeStatus, Probe, ProbeError, ReadinessProbe};
 use crate::restart_policy::RestartPolicy;
 
-mod compat;
-
 /// The name of the port that clients connect to.
 pub const CLIENT_PORT: &str = "client";
 
@@ -137,8 +135,6 @@ pub trait Deployment: Send + Sync {
     fn containers(&self) -> Option<&dyn Any> {
         None
     }
-
-    compat::released_deployment_methods!();
 }
 
 /// The capability of a [`Deployment`] whose nodes need more than a start command and a signal.
@@ -209,7 +205,6 @@ pub trait Administration {
 
 /// The properties of a deployment that do not depend on the backend.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct DeploymentInfo {
     /// Its name in plans and reports.
     pub name: String,
@@ -256,7 +251,6 @@ pub struct DeploymentInfo {
     /// What its [`cluster_init`](Lifecycle::cluster_init) has printed for the templates.
     pub init_output: InitOutput,
     /// What `{build}` stands for, once the plan's `[build]` is made. All copies share it.
-    #[doc(hidden, alias = "internal")]
     pub build_folder: std::sync::Arc<std::sync::OnceLock<PathBuf>>,
 }
 
@@ -290,7 +284,6 @@ impl DeploymentInfo {
     }
 
     /// The placeholder `{build}` with its value, if the plan has a build.
-    #[doc(hidden, alias = "internal")]
     pub fn build_placeholder(&self) -> Option<(&'static str, String)> {
         Some(("{build}", self.build_folder.get()?.display().to_string()))
     }
@@ -315,7 +308,6 @@ impl DeploymentInfo {
     }
 
     /// When a node of commands is started again. Containers have their own policies.
-    #[doc(hidden, alias = "internal")]
     pub fn restart_policy(&self, node: NodeId) -> RestartPolicy {
         self.role_of(node).map(|role| role.restart).unwrap_or_default()
     }
@@ -328,7 +320,6 @@ impl DeploymentInfo {
 
 /// A group of consecutive nodes that are set up alike.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Role {
     /// Its name in templates; empty in a cluster without roles.
     pub name: String,

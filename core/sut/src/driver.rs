@@ -17,8 +17,6 @@ use crate::deployment::{CLIENT_PORT, Deployment, DeploymentInfo, MissingDependen
 use crate::further_host::FurtherHost;
 use crate::router::StdioProtocol;
 
-pub(crate) mod compat;
-
 /// Turns operations into requests, and responses into outcomes. Only `client` is required.
 ///
 /// Callers get the properties and capabilities from the [`System`](crate::System), which fills in
@@ -101,13 +99,10 @@ pub trait Driver: Send + Sync {
     fn stdio_protocol(&self) -> Option<&dyn StdioProtocol> {
         None
     }
-
-    compat::released_driver_methods!();
 }
 
 /// The fixed properties of a [`Driver`]. Start from the default.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct DriverProperties {
     /// If it supports only one workload: that workload, and the driver's own name for it.
     pub only_workload: Option<(&'static str, &'static str)>,
@@ -127,7 +122,6 @@ pub struct DriverProperties {
     pub has_script: bool,
     /// Whether it sends writes that nobody has reviewed. Nodes that have no route out then get no
     /// Unix socket of the machine either.
-    #[doc(hidden, alias = "internal")]
     pub needs_closed_nodes: bool,
     /// The default of `client.target`, if it is not the leader.
     pub default_target: Option<&'static str>,
@@ -208,7 +202,6 @@ pub trait ClientPrograms {
 
 /// How to start the program that has a user's model and rules. It runs on this machine, by the wall clock.
 #[derive(Clone, Debug, Hash)]
-#[non_exhaustive]
 pub struct ModelCommand {
     /// A shell command. `$1` is a folder with the `files`, until the program's first reply.
     pub command: String,
@@ -227,7 +220,6 @@ impl ModelCommand {
 pub type MakeProgram = Box<dyn Fn(u32, NodeId) -> Command + Send>;
 
 /// The nodes of one run, as clients reach them.
-#[non_exhaustive]
 pub struct Servers<'a> {
     /// The run's folders, key prefix and seed.
     pub site: &'a Site,
@@ -274,7 +266,6 @@ impl<'a> Servers<'a> {
 }
 
 /// A workload's requirements on a driver.
-#[non_exhaustive]
 pub struct WorkloadNeeds<'a> {
     /// The kind of object that it uses.
     pub object: &'a str,
@@ -312,7 +303,6 @@ pub struct TlsSettings {
 
 /// The PEM files with which a client identifies itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ClientCertificate {
     /// The certificate, and after it any intermediate ones.
     pub cert: PathBuf,

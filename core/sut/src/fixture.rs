@@ -6,7 +6,6 @@ use std::time::Duration;
 
 /// A plan's test fixture. The default is empty.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Fixture {
     /// Templates of the commands that run once the system is ready.
     pub setup: Vec<String>,

@@ -7,7 +7,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One origin of `workload.hosts`.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct FurtherHost {
     /// Whether it uses TLS.
     pub is_secure: bool,

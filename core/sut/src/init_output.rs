@@ -29,7 +29,7 @@ impl InitOutput {
         let mut secrets = Secrets::default();
         for (placeholder, value) in lock(&self.0).iter_mut() {
             let name = &placeholder[InitOutput::PREFIX.len()..placeholder.len() - 1];
-            *value = find(output, name).filter(|it| !it.is_empty() && !it.contains(char::is_control)).ok_or(format!(
+            *value = find_init_value(output, name).filter(|it| !it.is_empty() && !it.contains(char::is_control)).ok_or(format!(
                 "prints no value for `{placeholder}`: it must be one line, and the output JSON or lines like `{name}=VALUE`"
             ))?;
             secrets.add_with_items(value, placeholder);
@@ -56,7 +56,7 @@ impl fmt::Debug for InitOutput {
 }
 
 /// The value at a dotted path of JSON, or of a line `NAME=VALUE`. The name `output` means all of it.
-fn find(output: &str, name: &str) -> Option<String> {
+pub fn find_init_value(output: &str, name: &str) -> Option<String> {
     let json = serde_json::from_str::<serde_json::Value>(output).unwrap_or_default();
     let in_json = json.pointer(&format!("/{}", name.replace('.', "/")));
     let in_lines = || output.lines().rev().find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
@@ -78,7 +78,7 @@ mod tests {
             ("joined\r\ntoken=a=b\r\ntokens=c\r\n", "token", Some("a=b")),
             (" abc\n", "output", Some("abc")),
         ] {
-            assert_eq!(find(output, name).as_deref(), value, "{name}");
+            assert_eq!(find_init_value(output, name).as_deref(), value, "{name}");
         }
     }
 }

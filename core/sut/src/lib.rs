@@ -14,8 +14,8 @@
 //! [`SystemKind`] and [`DriverKind`] are the entries of the registry.
 //!
 //! [`tls`] reads the TLS settings of drivers, and [`log_scan`] finds crashes in the logs of nodes.
-//! [`memo`] keeps what the runs of a search would each find out again. [`outside`] is about the hosts
-//! that are no part of a run.
+//! [`memo`] caches results that every run of a search would otherwise compute again. [`outside`]
+//! deals with hosts that do not belong to the run.
 
 #![forbid(unsafe_code)]
 
@@ -57,7 +57,7 @@ pub use driver::{
 pub use error::RunError;
 pub use fixture::Fixture;
 pub use further_host::FurtherHost;
-pub use init_output::InitOutput;
+pub use init_output::{InitOutput, find_init_value};
 pub use layout::{Layout, NodeAddress, PortSpec};
 pub use links::LinkCounters;
 pub use node_call::NodeCall;

@@ -11,7 +11,6 @@ use crate::probe::{Probe, ProbeError};
 use crate::shell_runner::run_shell;
 
 /// A call that ends with a text. It does no I/O, so any backend can send it.
-#[non_exhaustive]
 pub enum NodeCall {
     /// A shell command, which runs beside the clients. The text is its standard output.
     Command(String),

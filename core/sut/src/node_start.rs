@@ -28,7 +28,6 @@ impl NodeSpec {
 /// The preparation of an empty data folder: before a node's first start, and after its disk was
 /// wiped.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct NodeSetup {
     /// The files to write, by their paths below the data folder.
     pub files: Vec<(PathBuf, String)>,
@@ -38,7 +37,6 @@ pub struct NodeSetup {
 
 /// One of the programs that run side by side on a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct NodeProgram {
     /// Its name in messages; `None` for the only program of a node.
     pub name: Option<String>,
@@ -61,7 +59,6 @@ impl NodeProgram {
 
 /// The context of one start or restart of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct StartContext {
     /// Whether the node has been started before in this run.
     pub is_restart: bool,

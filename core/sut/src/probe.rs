@@ -100,7 +100,6 @@ impl<T> Probe<T> {
 }
 
 /// A check that a node is ready to serve.
-#[non_exhaustive]
 pub enum ReadinessProbe {
     /// This request is answered without an error.
     Request(Probe<()>),
@@ -137,7 +136,6 @@ impl ReadinessProbe {
 
 /// Why a probe failed.
 #[derive(Debug)]
-#[non_exhaustive]
 #[allow(missing_docs, reason = "the variants describe their fields")]
 pub enum ProbeError {
     /// The deployment has no such probe.
@@ -186,7 +184,6 @@ pub struct NodeStatus {
 pub const LEADER_COMMAND_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A check whether a node is the leader.
-#[non_exhaustive]
 pub enum LeaderProbe {
     /// The response to this request contains the node's status.
     Request(Probe<NodeStatus>),

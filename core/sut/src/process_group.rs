@@ -9,7 +9,6 @@ const WATCHER: &str = "trap '' INT; read -r _; kill -KILL 0";
 
 /// Its processes are killed when this value is dropped, and also after a `kill -9` of this program.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct ProcessGroup {
     watcher: Child,
 }

@@ -9,7 +9,6 @@ use crate::deployment::MissingDependency;
 
 /// A program, file or module that must be installed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Requirement {
     /// The key that names it: `program`, `file` or `module`.
     pub kind: &'static str,

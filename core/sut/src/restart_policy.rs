@@ -10,7 +10,6 @@ const MAX_DELAY: Duration = Duration::from_secs(60);
 
 /// The exits after which a node is started again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum RestartPolicy {
     /// None.
     #[default]
@@ -30,7 +29,6 @@ impl RestartPolicy {
 
 /// The growing delays between the restarts of one program.
 #[derive(Clone, Copy, Debug, Default)]
-#[doc(hidden, alias = "internal")]
 pub struct RestartBackoff {
     delay: Duration,
 }

@@ -82,7 +82,6 @@ pub trait MessageRouter {
 
 /// Which output of stdio nodes is printed during a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LogSettings {
     /// Their standard error.
     pub stderr: bool,
@@ -94,7 +93,6 @@ pub struct LogSettings {
 
 /// A line of `messages.jsonl`: one message, and whether it arrived.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct MessageRecord {
     /// When it was sent.
     pub sent_ns: u64,
@@ -128,7 +126,6 @@ pub type SentOperation = (Time, String);
 
 /// The messages that a report shows.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct MessageTrace {
     /// In the order of sending, each with a short label.
     pub messages: Vec<(MessageRecord, String)>,

@@ -13,7 +13,6 @@ const MAX_OUTPUT_BYTES: u64 = 4 << 10;
 
 /// The result of a shell command.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct ShellOutput {
     /// The exit status of the shell.
     pub status: ExitStatus,

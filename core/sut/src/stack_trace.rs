@@ -20,7 +20,6 @@ const PANIC_FUNCTIONS: [&str; 8] =
 
 /// The stack of a crash, with those of its causes.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct StackTrace {
     /// The indices of its lines, from the first frame to the last.
     pub lines: Range<usize>,

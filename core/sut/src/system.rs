@@ -11,7 +11,7 @@ use proto::client::Client;
 use proto::padding::Padding;
 
 use crate::deployment::{Deployment, DeploymentInfo, Instrumentation, Lifecycle, MissingDependency, Site};
-use crate::driver::{ClientPrograms, ClientTls, Driver, DriverProperties, MakeProgram, Servers};
+use crate::driver::{ClientPrograms, ClientTls, Driver, DriverProperties, MakeProgram, Servers, TlsSettings};
 use crate::fixture::Fixture;
 use crate::further_host::FurtherHost;
 use crate::node_call::NodeCall;
@@ -19,7 +19,6 @@ use crate::node_start::{NodeProgram, NodeSetup, NodeSpec, StartContext};
 
 /// A system under test.
 #[derive(Clone)]
-#[non_exhaustive]
 pub struct System {
     /// Its programs.
     pub deployment: Arc<dyn Deployment>,
@@ -52,17 +51,17 @@ impl System {
 
     /// The properties of its driver.
     pub fn driver_properties(&self) -> DriverProperties {
-        crate::driver::compat::properties(&*self.driver)
+        self.driver.properties()
     }
 
     /// How its nodes are set up, joined and stopped.
     pub fn lifecycle(&self) -> &dyn Lifecycle {
-        self.deployment.as_lifecycle().unwrap_or(&self.deployment)
+        self.deployment.as_lifecycle().unwrap_or(&NoCapability)
     }
 
     /// The test counters and switches of its nodes.
     pub fn instrumentation(&self) -> &dyn Instrumentation {
-        self.deployment.as_instrumented().unwrap_or(&self.deployment)
+        self.deployment.as_instrumented().unwrap_or(&NoCapability)
     }
 
     /// The names of what an operator may do to its nodes.
@@ -85,19 +84,18 @@ impl System {
     }
 
     /// The call that lists the entries which a node has applied, if the plan has one.
-    #[doc(hidden, alias = "internal")]
     pub fn read_replica_log(&self, node: NodeId, site: &Site) -> Option<NodeCall> {
         self.deployment.as_administered()?.read_replica_log(node, site)
     }
 
     /// How its clients use TLS.
     pub fn tls(&self) -> &dyn ClientTls {
-        self.driver.as_tls().unwrap_or(&self.driver)
+        self.driver.as_tls().unwrap_or(&NoCapability)
     }
 
     /// The programs that its clients write to.
     pub fn programs(&self) -> &dyn ClientPrograms {
-        self.driver.as_programs().unwrap_or(&self.driver)
+        self.driver.as_programs().unwrap_or(&NoCapability)
     }
 
     /// How many servers it has.
@@ -155,9 +153,7 @@ impl System {
     /// Builds the client programs as processes of this machine, if the driver uses any. Their
     /// standard error goes to `clients/` in the run folder.
     pub fn client_programs(&self, site: &Site) -> Option<MakeProgram> {
-        if self.programs().command(0, NodeId(0), &self.servers(site)).is_none() {
-            return self.driver.client_programs(site);
-        }
+        self.programs().command(0, NodeId(0), &self.servers(site))?;
         let (system, site, folder) = (self.clone(), site.clone(), site.folder.join("clients"));
         Some(Box::new(move |process, node| {
             let mut program = Command::new("/bin/sh");
@@ -184,9 +180,27 @@ impl System {
     }
 }
 
+/// Stands in for a capability that a deployment or a driver does not have.
+struct NoCapability;
+
+impl Lifecycle for NoCapability {}
+
+impl Instrumentation for NoCapability {}
+
+impl ClientTls for NoCapability {
+    fn settings(&self, _servers: &Servers<'_>) -> Option<TlsSettings> {
+        None
+    }
+}
+
+impl ClientPrograms for NoCapability {
+    fn command(&self, _process: u32, _node: NodeId, _servers: &Servers<'_>) -> Option<String> {
+        None
+    }
+}
+
 /// How the nodes of a system communicate. A backend supports one or more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Transport {
     /// Over the network.
     Sockets,
@@ -201,7 +215,6 @@ pub enum Transport {
 type ReadSystem = fn(&Table<'_>, Option<&Table<'_>>, &[DriverKind]) -> Option<System>;
 
 /// The registry entry of a kind of system.
-#[non_exhaustive]
 pub struct SystemKind {
     /// Its `system.kind`.
     pub name: &'static str,
@@ -262,7 +275,6 @@ impl SystemKind {
 type ReadDriver = fn(&Table<'_>, bool) -> Option<Arc<dyn Driver>>;
 
 /// The registry entry of a driver that a plan can choose for any system that it defines.
-#[non_exhaustive]
 pub struct DriverKind {
     /// Its `client.kind`.
     pub name: &'static str,

@@ -16,7 +16,6 @@ use crate::shell::{self, is_shell_variable};
 
 /// An error in a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct TemplateError {
     /// The error message.
     pub message: String,

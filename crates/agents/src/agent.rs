@@ -22,7 +22,6 @@ use crate::protocol::{
 };
 
 /// What an agent builds from its job. Everything describes the whole load, not the agent's share.
-#[non_exhaustive]
 pub struct AgentLoad {
     /// The clients and their endpoints.
     pub options: EngineOptions,

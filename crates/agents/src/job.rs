@@ -10,7 +10,6 @@ use rustix::fs::{MemfdFlags, memfd_create};
 
 /// A description of a load, such as a plan or a command line, and the files that it names.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Job {
     /// Free-form JSON; only the job's creator and the agent's `build` function know its shape.
     pub description: serde_json::Value,

@@ -16,7 +16,6 @@ const DEFAULT_MAX_SILENCE: Duration = Duration::from_secs(10);
 
 /// The agents of a load, and how they are reached.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct AgentSettings {
     /// Invariant: at least one.
     pub agents: Vec<AgentSpec>,
@@ -32,7 +31,6 @@ pub struct AgentSettings {
 
 /// One agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct AgentSpec {
     /// A destination of `ssh`, or `local`.
     pub host: String,

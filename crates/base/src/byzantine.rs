@@ -5,7 +5,6 @@ use std::fmt;
 crate::named_enum! {
     /// One way in which a Byzantine node misbehaves.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-    #[non_exhaustive]
     pub enum ByzantineMode {
         /// It sends half of its peers a different message than the rest.
         Equivocate => "equivocate",

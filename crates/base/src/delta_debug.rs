@@ -5,7 +5,6 @@
 
 /// The outcome of testing a list from which a chunk was removed.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum Attempt<T> {
     /// This list fails. The search goes on with it, so it must be shorter than the last such list.
     Fails(Vec<T>),

@@ -21,7 +21,6 @@
 #![forbid(unsafe_code)]
 
 mod byzantine;
-mod compat;
 pub mod delta_debug;
 pub mod escape;
 mod field;
@@ -42,8 +41,6 @@ pub mod units;
 
 pub use bytes::Bytes;
 pub use byzantine::{ByzantineMode, ByzantineModes};
-#[doc(hidden)]
-pub use compat::*;
 pub use field::{Field, field};
 pub use fingerprint::Fingerprint;
 pub use id::{NodeId, ProcessId};

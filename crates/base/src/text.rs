@@ -1,5 +1,7 @@
-//! Decodes text files that are UTF-8 or have a byte order mark, and shortens texts for messages.
+//! Decodes text files that are UTF-8 or have a byte order mark, and words texts, counts and lists
+//! for messages.
 
+use std::fmt::Display;
 use std::io;
 use std::path::Path;
 
@@ -11,6 +13,18 @@ const HOW_TO_SAVE: &str =
 /// The first `max_chars` characters, and `...` if there are more.
 pub fn shortened(text: &str, max_chars: usize) -> String {
     text.char_indices().nth(max_chars).map_or_else(|| text.to_string(), |(end, _)| format!("{}...", &text[..end]))
+}
+
+/// `1 request`, `2 requests`.
+pub fn counted<N: Display + PartialEq + From<u8>>(count: N, noun: &str) -> String {
+    if count == N::from(1) { format!("1 {noun}") } else { format!("{count} {noun}s") }
+}
+
+/// `a, b and c`. The text is empty if there are no items.
+pub fn listed(items: impl IntoIterator<Item = String>) -> String {
+    let mut items = Vec::from_iter(items);
+    let last = items.pop().unwrap_or_default();
+    if items.is_empty() { last } else { format!("{} and {last}", items.join(", ")) }
 }
 
 /// Reads a file, and [decodes](decode) it.
@@ -95,5 +109,12 @@ mod tests {
     fn a_log_may_have_damaged_letters() {
         assert_eq!(decode_lossy(b"M\xfcller").unwrap(), "M\u{fffd}ller");
         assert!(decode_lossy(b"\x7fELF\x02\x01\x01\0\0").is_err());
+    }
+
+    #[test]
+    fn counts_and_lists_read_as_english() {
+        assert_eq!([0, 1, 2].map(|count: usize| counted(count, "node")), ["0 nodes", "1 node", "2 nodes"]);
+        let first = |count| listed(["a", "b", "c"].into_iter().take(count).map(String::from));
+        assert_eq!([0, 1, 2, 3].map(first), ["", "a", "a and b", "a, b and c"]);
     }
 }

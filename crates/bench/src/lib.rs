@@ -2,7 +2,6 @@
 //! histories in memory. Each benchmark is a program in `examples/`.
 
 mod closed_loop;
-mod compat;
 mod objects;
 mod repeated_values;
 mod snapshots;
@@ -12,8 +11,6 @@ mod txn;
 mod usage;
 
 pub use closed_loop::{ClosedLoop, Turn};
-#[doc(hidden)]
-pub use compat::*;
 pub use objects::{LargeObject, ObjectKind};
 pub use repeated_values::RepeatedValues;
 pub use snapshots::Snapshots;

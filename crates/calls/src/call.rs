@@ -6,7 +6,6 @@ use crate::TlsContent;
 
 /// A call or its reply. `number` counts the calls of the connection from 1.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum CallEvent {
     /// Reported as soon as the name is known, and never after the bytes that let the server act.
     Sent {
@@ -34,7 +33,6 @@ pub enum CallEvent {
         offset: usize,
     },
     /// The body of the successful reply to an HTTP write has an id. It may have several.
-    #[doc(hidden, alias = "internal")]
     ReturnedId {
         /// The call's number.
         number: u64,
@@ -45,7 +43,6 @@ pub enum CallEvent {
 
 /// A request, statement or command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Call {
     /// The protocol of the connection.
     pub protocol: CallProtocol,
@@ -69,7 +66,6 @@ impl Call {
 /// The protocol of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum CallProtocol {
     /// HTTP/1.0 and 1.1.
     Http,
@@ -88,7 +84,6 @@ pub enum CallProtocol {
 /// What a call does, as far as its text shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum CallKind {
     /// The handshake and authentication.
     Login,
@@ -108,7 +103,6 @@ pub enum CallKind {
 
 /// The outcome of a call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct CallReply {
     /// Such as `201`, `INSERT 1` or `error 23505`. It holds no data.
     pub text: String,

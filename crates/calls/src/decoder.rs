@@ -45,7 +45,6 @@ impl CallDecoder {
     }
 
     /// Shares the names of Kafka's topics with other connections. It must come before the data.
-    #[doc(hidden, alias = "internal")]
     pub fn share_topics(&mut self, topics: &KafkaTopics) {
         self.shared_topics.get_or_insert_with(|| topics.clone());
     }
@@ -100,7 +99,6 @@ impl CallDecoder {
     }
 
     /// Whether the last reply goes on. In HTTP it is reported with its first line, and otherwise at its end.
-    #[doc(hidden, alias = "internal")]
     pub fn is_in_reply(&self) -> bool {
         self.protocol.as_ref().is_some_and(|protocol| protocol.is_in_reply())
     }

@@ -125,7 +125,6 @@ const APIS: &[Api] = &[
 
 /// The names of Kafka's topics by their ids. Its clones share them, so that the connections of one system can.
 #[derive(Clone, Debug, Default)]
-#[doc(hidden, alias = "internal")]
 pub struct KafkaTopics(Arc<Mutex<BTreeMap<Vec<u8>, Vec<u8>>>>);
 
 impl KafkaTopics {

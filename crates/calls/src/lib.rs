@@ -1,11 +1,15 @@
-//! Finds the calls in the bytes of a TCP connection, and names them without their values. Pure.
+//! Finds the calls in the bytes of a TCP connection, such as HTTP requests and SQL statements. It
+//! names each call without its parameters, so that similar calls can be counted together. This
+//! crate opens no sockets.
 //!
 //! - [`CallDecoder`] detects the protocol, and reports [`CallEvent`]s.
-//! - `http`, `postgres`, `mysql`, `redis` and `kafka` each implement the trait in `protocol`. `turns` is the
-//!   fallback, also for the connections that `tls` recognises.
+//! - `http`, `postgres`, `mysql`, `redis` and `kafka` each implement the trait in `protocol`.
+//!   `turns` is the fallback for other protocols, and for connections that `tls` recognises as
+//!   encrypted.
 //! - `framing` cuts streams into lines and messages. It keeps only their beginnings, whereas the parsers
 //!   of client libraries need whole messages in memory.
 //! - `sql` names statements, `names` names paths and keys, and `transaction` names commits.
+//! - [`netlink`] has the messages with which the tracer and the testbed configure their networks.
 
 mod call;
 mod decoder;
@@ -14,6 +18,7 @@ mod http;
 mod kafka;
 mod mysql;
 mod names;
+pub mod netlink;
 mod postgres;
 mod protocol;
 mod redis;

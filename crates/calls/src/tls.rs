@@ -13,7 +13,6 @@ pub(crate) const APPLICATION_DATA: u8 = 0x17;
 /// What TLS carries, as far as the start of its connection shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum TlsContent {
     /// PostgreSQL has accepted an `SSLRequest`.
     Postgres,

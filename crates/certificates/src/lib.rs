@@ -15,7 +15,6 @@ pub struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 /// A certificate and its private key, as PEM.
 #[derive(Clone)]
-#[non_exhaustive]
 pub struct Issued {
     /// The certificate.
     pub cert: String,

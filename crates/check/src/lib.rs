@@ -35,6 +35,43 @@
 //! assert_eq!(check(&history, &LINEARIZABLE, &Options::default()).verdict, Verdict::Valid);
 //! ```
 //!
+//! Check the history of another tool with [`Workload::check`] (`history::import::open` reads a file):
+//!
+//! ```
+//! use check::{CheckRequest, Verdict, Workload};
+//! use history::import::{self, Format};
+//!
+//! let events = import::read(b"
+//! {:process 0 :type :invoke :f :write :value 5}
+//! {:process 0 :type :ok :f :write :value 5}
+//! {:process 1 :type :invoke :f :read :value nil}
+//! {:process 1 :type :ok :f :read :value 5}
+//! ", Format::JepsenEdn).expect("valid EDN");
+//! let workload = Workload::find("register").expect("a known workload");
+//! let report = workload.check(&events, &CheckRequest::default()).expect("a history of registers");
+//! assert_eq!(report.verdict, Verdict::Valid);
+//! ```
+//!
+//! Check transactions against every isolation level at once with [`txn::check_transactions`]. These
+//! two show write skew:
+//!
+//! ```
+//! use check::{Verdict, txn};
+//! use history::import::{self, Format};
+//!
+//! let events = import::read(b"
+//! {:process 0 :type :invoke :f :txn :value [[:r :x nil] [:append :y 1]]}
+//! {:process 1 :type :invoke :f :txn :value [[:r :y nil] [:append :x 1]]}
+//! {:process 0 :type :ok :f :txn :value [[:r :x []] [:append :y 1]]}
+//! {:process 1 :type :ok :f :txn :value [[:r :y []] [:append :x 1]]}
+//! ", Format::JepsenEdn).expect("valid EDN");
+//! let has_lists = true;
+//! let transactions = history::txn::from_events(&events, has_lists).expect("transactions");
+//! let report = txn::check_transactions(&transactions);
+//! assert_eq!(report.verdict("snapshot-isolation"), Verdict::Valid);
+//! assert_eq!(report.verdict("serializable"), Verdict::Invalid);
+//! ```
+//!
 //! To check an object of your own, implement [`SequentialModel`]; [`sequential`] has an example.
 //!
 //! # The map

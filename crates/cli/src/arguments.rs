@@ -1,7 +1,5 @@
 //! Declares the subcommands for clap, and the parsers of values that several share. The options of
 //! a subcommand are in its module. Doc comments are the text of `--help`.
-//!
-//! Old spellings of options stay as hidden aliases, because scripts depend on them.
 
 use std::path::PathBuf;
 

@@ -116,7 +116,6 @@ fn show(event: &BisectEvent<'_>, line: &mut StatusLine) {
             println!("{:4}  {}", verdict.name(), printable(commit));
             reason.lines().for_each(|text| println!("      {}", printable(text)));
         }
-        _ => {}
     }
 }
 

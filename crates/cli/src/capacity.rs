@@ -9,12 +9,12 @@ use clap::Args;
 use measure::capacity::{Capacity, CapacitySearch, RateAttempt, RateOutcome};
 use report::{Bottleneck, show_rate};
 use run::capacity::{CapacityPlan, RefusedStep, VisitLoad};
+use run::over::Over;
 use run::{PlanText, RunError, RunSeries, Stop};
 
 use self::recording::{ADD_DATA, RecordedLoad};
 use crate::arguments::{Setting, setting};
 use crate::exit::{CliResult, Exit, exit_of, stop_on_signals, usage};
-use crate::over::Over;
 use crate::run::plan_text;
 
 mod curve;

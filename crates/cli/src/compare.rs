@@ -9,13 +9,13 @@ use measure::Unpaired;
 use report::RunResults;
 use report::compare::{CompareChanges, CompareGate, CompareMethod, CompareTable, Comparison};
 use run::compare::{BaselineRuns, require_comparable, require_runnable, run_rounds};
+use run::over::Over;
 use run::{PlanText, RunError, RunPlan, RunSeries};
 use runner::folder::shell_word;
 use serde::Serialize;
 
 use crate::arguments::{Setting, setting};
 use crate::exit::{CliError, CliResult, Exit, exit_of, stop_on_signals, usage, write_file};
-use crate::over::Over;
 use crate::run::plan_text;
 use crate::view::width;
 
@@ -148,11 +148,10 @@ impl<'a> CompareRequest<'a> {
         let (folder_name, plan) = (folder.display(), shell_word(&self.plans[0]));
         let runs = shell_word(&folder.to_string_lossy());
         let hint = format!("record some with the old build: `assize run {plan} --times 10 --runs {runs}`");
-        let baseline =
-            BaselineRuns::read_matching(folder, &entries[0].plan.read(0)?.settings).map_err(|error| match error {
-                RunError::NotFound(text) => RunError::NotFound(format!("{text}; {hint}")),
-                other => other,
-            })?;
+        let baseline = BaselineRuns::read(folder, &entries[0].plan.read(0)?.settings).map_err(|error| match error {
+            RunError::NotFound(text) => RunError::NotFound(format!("{text}; {hint}")),
+            other => other,
+        })?;
         runner::prune::protect_baseline(folder, &baseline.runs);
         let (old, new) = (baseline.runs.len(), self.options.times as usize);
         match Unpaired::min_runs_against(new) {

@@ -31,7 +31,7 @@ pub struct HashingOptions {
     #[arg(long, value_name = "N", default_value_t = 200_000)]
     pub keys: usize,
     /// Repeat it N times, with other random names of nodes, on which the balance of a ring depends
-    #[arg(long, alias = "rounds", value_name = "N", default_value_t = 9)]
+    #[arg(long, value_name = "N", default_value_t = 9)]
     pub times: u64,
     /// Points of a node on the ring (virtual nodes)
     #[arg(long, value_name = "N", default_value_t = 100)]
@@ -85,7 +85,7 @@ struct SchemeRow {
 pub fn command(options: &HashingOptions) -> CliResult {
     let (settings, schemes, weights) = read(options).map_err(usage)?;
     let groups: Vec<MemberGroup> = (0..options.times)
-        .map(|round| MemberGroup::draw(Seed(options.seed).nth(round), &weights, options.keys))
+        .map(|round| MemberGroup::random(Seed(options.seed).nth(round), &weights, options.keys))
         .collect();
     let rows: Vec<SchemeRow> = schemes.iter().map(|scheme| row(scheme, &settings, &groups)).collect();
     if options.json {

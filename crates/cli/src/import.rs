@@ -92,8 +92,8 @@ fn report(plan: &ImportedPlan, output: Option<&Path>) {
     plan.notes.iter().for_each(|note| eprintln!("{note}"));
     plan.variables.iter().for_each(|(name, about)| eprintln!("set the variable {name}: {about}"));
     if let Some(output) = output.map(Path::display) {
-        let plural = if plan.requests == 1 { "" } else { "s" };
-        println!("wrote {output}: {} request{plural} to {}", plan.requests, plan.origins.join(", "));
+        let requests = base::text::counted(plan.requests, "request");
+        println!("wrote {output}: {requests} to {}", plan.origins.join(", "));
         println!("docs/reference/import.md has the differences that hold for every plan");
         println!("it sends no writes to another machine until `workload.allow_remote` names that host");
         println!(

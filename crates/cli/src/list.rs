@@ -12,7 +12,6 @@ pub enum Category {
     /// Systems under test
     Systems,
     /// Reference protocols, which `assize sim` searches for bugs
-    #[value(alias = "specimens")]
     Protocols,
     /// Where nodes can run
     Testbeds,

@@ -4,7 +4,7 @@ use std::io::IsTerminal;
 
 use ::run::{Event, RunError};
 use agents::{AgentSettings, Job, TeamProgress};
-use url_load::{LoadConfig, LoadExtras, LoadObjective, LoadResults, redacted, run_load_on_agents, run_load_with};
+use url_load::{LoadConfig, LoadExtras, LoadObjective, LoadResults, redacted, run_load, run_load_on_agents};
 
 use self::watchers::LoadWatchers;
 use crate::exit::{CliResult, Exit, exit_of, usage};
@@ -111,7 +111,7 @@ fn run_with_progress(
             view.show(&Event::Tick(::run::tick_event(tick)));
         }
     };
-    let Some(job) = job else { return run_load_with(config, extras, on_tick) };
+    let Some(job) = job else { return run_load(config, extras, on_tick) };
     let settings = AgentSettings::new(options.agents.clone()).map_err(RunError::Unavailable)?;
     run_load_on_agents(config, extras, &settings, job, &mut |progress| match progress {
         TeamProgress::Tick(tick) => on_tick(tick),

@@ -53,7 +53,6 @@ mod new_openapi;
 mod node;
 mod options;
 mod output;
-mod over;
 mod proxy;
 mod python;
 mod reference;

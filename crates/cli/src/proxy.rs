@@ -51,7 +51,7 @@ pub fn command(options: &ProxyOptions) -> CliResult {
     let start = Instant::now();
     let outcome = proxy.run(&|| stop.is_set() || length.is_some_and(|length| start.elapsed() >= length));
     println!("\n{:<24}{:>12}{:>12}", "server", "answered", "failed");
-    for served in proxy.served() {
+    for served in proxy.server_stats() {
         println!(
             "{:<24}{:>12}{:>12}",
             served.address.to_string(),

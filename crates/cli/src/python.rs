@@ -32,7 +32,7 @@ pub fn check(master: &str, paths: &[PathBuf], options: &CheckOptions) -> CliResu
 
 /// `assize sim --spark`.
 pub fn sim(master: &str, protocol: &str, options: &SimOptions) -> CliResult {
-    let times = options.runs().ok_or_else(|| usage("`--spark` needs the number of seeds: add `--times N`"))?;
+    let times = options.times.ok_or_else(|| usage("`--spark` needs the number of seeds: add `--times N`"))?;
     let mut flags = set_flags(&options.set);
     flags.extend(options.bug.iter().map(|bug| format!("--bug={bug}")));
     flags.extend(options.workload.iter().map(|workload| format!("--workload={workload}")));

@@ -57,7 +57,7 @@ fn seed_search(options: &SimOptions) -> CliResult {
     let stop = stop_on_signals()?;
     let target = with_workload(info, options.workload.as_deref(), options.bug.as_deref())?;
     let search = new_search(&target, info, options, options.bug.as_deref(), &stop)?;
-    let search = SimulationSearch { runs: options.runs().unwrap_or(u64::MAX), ..search };
+    let search = SimulationSearch { runs: options.times.unwrap_or(u64::MAX), ..search };
     let live = std::io::stderr().is_terminal() && !options.json;
     let result = search
         .run(&mut |result| {
@@ -206,7 +206,7 @@ fn new_search<'a>(
         }
     }
     let time = options.time.as_deref().map(|text| parse_duration(text).map_err(usage)).transpose()?;
-    let time = time.unwrap_or(if options.runs().is_some() || options.until_marks {
+    let time = time.unwrap_or(if options.times.is_some() || options.until_marks {
         Duration::MAX
     } else {
         Duration::from_secs(10)

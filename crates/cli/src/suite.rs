@@ -74,10 +74,10 @@ pub struct SuiteOptions {
     #[command(flatten)]
     cases: CaseOptions,
     /// Run one of N parts that take about the same time, like `2/5`
-    #[arg(long, value_name = "M/N", alias = "partition")]
+    #[arg(long, value_name = "M/N")]
     shard: Option<Shard>,
     /// Only what has failed and has not passed since, with the seeds and overrides that it had
-    #[arg(long, alias = "last-failed")]
+    #[arg(long)]
     failed: bool,
     /// Continue the same cases if they were killed or interrupted, with the `--set`, `--times` and
     /// `--seed` that they had; otherwise start anew
@@ -252,7 +252,7 @@ fn with_measured_times(jobs: &[Job], past: &PastExecutions) -> Vec<Job> {
 }
 
 fn count(jobs: &[Job]) -> String {
-    format!("{} case{}", jobs.len(), if jobs.len() == 1 { "" } else { "s" })
+    base::text::counted(jobs.len(), "case")
 }
 
 fn exit_of_case(code: u8) -> Exit {

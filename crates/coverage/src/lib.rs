@@ -1,5 +1,6 @@
-//! Line coverage of programs that were built with LLVM's or Go's instrumentation: where they write
-//! their [`profiles`], and how the toolchain's own programs [merge](CoverageSettings::merge) those.
+//! Collects line coverage from programs that were built with LLVM's or Go's instrumentation.
+//! [`profiles`] finds the files that the programs have written, and [`CoverageSettings::merge`]
+//! merges them with the toolchain's own tools.
 
 #![forbid(unsafe_code)]
 

@@ -26,7 +26,7 @@ static RAFT: ReferenceProtocol = ReferenceProtocol::new::<raft::RaftKv>();
 static SYSTEMS: &[SystemKind] =
     &[SystemKind::new("raft-kv", "a store on Raft", |system, _, _| Some(RAFT.system(system)))];
 static REGISTRY: Registry =
-    Registry::from_lists(SYSTEMS, &[], &[local_backend::LOOPBACK], &[], |_, _| Err(INSTALL_HINT.into()));
+    Registry::new(SYSTEMS, &[], &[local_backend::LOOPBACK], &[], |_, _| Err(INSTALL_HINT.into()));
 
 const INSTALL_HINT: &str =
     "`cargo install --locked --path crates/cli` installs `assize`, with all its commands and systems";

@@ -154,7 +154,6 @@ pub(crate) struct LoneRequest {
 /// One look at the threads of a node.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct NodeSample {
     /// The time since the last look, which the next four fields cover.
     pub seconds: f64,
@@ -184,7 +183,6 @@ pub struct NodeSample {
 /// The kernel's counters for the control group of a node, and for the groups above it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct GroupCounters {
     /// For how long a CPU quota has stopped the group.
     pub throttled: f64,

@@ -1,12 +1,13 @@
-//! Says why a load is slow. Pure.
+//! Finds the bottleneck of a system under load. This crate does no I/O.
 //!
-//! 1. `watching`: during a run, a [`NetworkWatcher`] decodes TCP segments, and its [`CallMeter`] adds
-//!    the calls and the samples of the nodes up.
-//! 2. `activity`: the run folder stores that, an [`ActivityInterval`] a line.
-//! 3. `summary`: after the run, [`ObservedLoad`] joins it with the `clients`' operations, and
-//!    averages the intervals of heavy load.
-//! 4. `rules` name the [`Bottleneck`], and `counts` gives the calls of each kind of request.
-//! 5. `tables` puts all into a [`Diagnosis`], whose types are in `results`.
+//! 1. `watching`: during a run, a [`NetworkWatcher`] decodes TCP segments. Its [`CallMeter`] sums
+//!    up the calls and the samples that are taken of the nodes.
+//! 2. `activity`: the run folder stores those sums, as one [`ActivityInterval`] per line.
+//! 3. `summary`: after the run, [`ObservedLoad`] combines them with the operations in `clients`,
+//!    and averages the intervals of heavy load.
+//! 4. `rules` decides what the [`Bottleneck`] is, and `counts` counts the calls that each kind of
+//!    request causes.
+//! 5. `tables` assembles the [`Diagnosis`], whose types are in `results`.
 
 #![forbid(unsafe_code)]
 

@@ -16,7 +16,6 @@ const MAX_DEFAULT_INTERVALS: f64 = 500.0;
 
 /// Why a load may have a bottleneck.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Symptom {
     /// Its times say nothing about the system, because of faults or virtual time.
     Unmeasurable,
@@ -48,7 +47,6 @@ impl Symptom {
 }
 
 /// The stored measurements of a load.
-#[non_exhaustive]
 pub struct ObservedLoad<'a> {
     /// The clients' operations.
     pub history: &'a History,

@@ -7,7 +7,6 @@ use crate::wording::quoted;
 /// Where the time of a load goes. Unless they say otherwise, figures are means at heavy load.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Diagnosis {
     /// `None` while the system keeps up.
     pub bottleneck: Option<Bottleneck>,
@@ -37,7 +36,6 @@ impl Diagnosis {
 /// What limits a load. In its sentences, backticks enclose the user's names.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Bottleneck {
     /// The resource.
     pub kind: BottleneckKind,
@@ -72,7 +70,6 @@ impl Bottleneck {
 /// What requests wait for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum BottleneckKind {
     /// The processors that a node can use.
     Cpu,
@@ -109,7 +106,6 @@ pub enum BottleneckKind {
 /// The resources of a node.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct NodeLoad {
     /// Its name.
     pub node: String,
@@ -128,7 +124,6 @@ pub struct NodeLoad {
 /// All calls from one host to another.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct LinkLoad {
     /// The caller.
     pub from: String,
@@ -143,7 +138,6 @@ pub struct LinkLoad {
 /// The calls of one name from one host to another.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct CallLoad {
     /// The caller.
     pub from: String,
@@ -170,7 +164,6 @@ pub struct CallLoad {
 /// The calls that serve one kind of request.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct RequestCalls {
     /// The step or the function.
     pub request: String,
@@ -223,7 +216,6 @@ impl RequestCalls {
 /// How often a request causes one call.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct CallCount {
     /// The server.
     pub to: String,

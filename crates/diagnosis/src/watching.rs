@@ -34,7 +34,6 @@ const MAX_SILENCE: Duration = Duration::from_secs(60);
 
 /// A TCP segment with data, or one that opens or closes a connection.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct WatchedSegment<'a> {
     /// The sender.
     pub source: SocketAddrV4,

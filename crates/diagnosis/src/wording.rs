@@ -26,14 +26,13 @@ pub(crate) fn quoted(name: &str) -> String {
     format!("`{}`", name.replace('`', "'"))
 }
 
-/// `1 request`, `2 requests`.
-pub(crate) fn counted(count: f64, noun: &str) -> String {
-    let count = count.round().max(1.0);
-    if count == 1.0 { format!("1 {noun}") } else { format!("{count} {noun}s") }
+/// A mean as a whole number of at least one: `1 request`, `2 requests`.
+pub(crate) fn rounded_count(count: f64, noun: &str) -> String {
+    base::text::counted(count.round().max(1.0), noun)
 }
 
 /// The first few of some names.
-pub(crate) fn listed<'a>(names: impl ExactSizeIterator<Item = &'a str>) -> String {
+pub(crate) fn first_names<'a>(names: impl ExactSizeIterator<Item = &'a str>) -> String {
     const MAX_NAMES: usize = 4;
     let more = names.len().checked_sub(MAX_NAMES).filter(|more| *more > 0).map(|more| format!("{more} more"));
     Vec::from_iter(names.take(MAX_NAMES).map(quoted).chain(more)).join(", ")

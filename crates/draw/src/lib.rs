@@ -1,5 +1,5 @@
-//! Writes HTML pages, SVG pictures and charts. Pure. All text is escaped on the way in, so callers
-//! cannot forget to.
+//! Writes HTML pages, SVG pictures and charts as strings. All text is escaped when it is inserted,
+//! so a caller cannot forget to escape it.
 //!
 //! - [`markup!`]: like `format!`, but escapes its arguments and returns [`Markup`].
 //! - [`html`]: the page shell, with its stylesheet, and the parts that pages share.

@@ -10,7 +10,6 @@
 
 #![forbid(unsafe_code)]
 
-mod compat;
 mod failure_detection;
 mod observer;
 
@@ -22,8 +21,6 @@ use history::{Function, Invocation};
 use proto::Target;
 use sim::{Network, Options};
 
-#[doc(hidden)]
-pub use compat::*;
 pub use failure_detection::{Detection, FalsePositives};
 pub use observer::{EventLog, MemberEvent, WatchedWorld};
 

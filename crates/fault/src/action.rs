@@ -10,7 +10,6 @@ use std::fmt;
 
 /// One step that a testbed takes to inject or heal a fault. Every action is idempotent.
 #[derive(Clone, Copy, Debug, PartialEq)]
-#[non_exhaustive]
 pub enum FaultAction {
     /// The node's processes die at once (SIGKILL); nothing is flushed.
     Kill(NodeId),

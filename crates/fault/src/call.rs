@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::flow::Flow;
 use crate::registry::FaultKind;
-use crate::trigger::{Trigger, read_matching, read_nth};
+use crate::trigger::{Trigger, read, read_nth};
 use crate::{DELAY, LOST_REPLY, RESET};
 
 pub(crate) const LIMIT: Field = field(
@@ -44,7 +44,6 @@ pub struct CallFilter {
 
 /// What an aimed fault does to a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum CallEffect {
     /// The connection is reset, and the server never gets the call.
     Reset,
@@ -143,7 +142,7 @@ impl CallAim {
         if Trigger::is_named(entry) {
             return None;
         }
-        let matching = read_matching(entry).map(|regex| regex.to_string());
+        let matching = read(entry).map(|regex| regex.to_string());
         let call = entry.get("call");
         let effect = match kind.name {
             name if name == LOST_REPLY.name => CallEffect::LostReply,

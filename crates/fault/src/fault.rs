@@ -1,7 +1,6 @@
 //! A fault, which is a kind with its options and a target, and the trait that each kind implements.
 
 use crate::action::FaultAction;
-use crate::compat;
 use crate::flow::FlowFault;
 use crate::kinds::damage::FileDamage;
 use crate::link::LinkRule;
@@ -17,7 +16,6 @@ use std::sync::Arc;
 
 /// One fault: what happens, to which nodes, and at which event.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct FaultSpec {
     /// Its entry in the registry.
     pub kind: &'static FaultKind,
@@ -38,12 +36,7 @@ pub struct FaultSpec {
 /// A kind of fault together with its options. It is pure data that resolves to [`FaultAction`]s.
 pub trait FaultEffect: fmt::Debug + fmt::Display + Send + Sync {
     /// The actions that inject the fault into `context.targets`.
-    ///
-    /// Every implementation must define this method. The default exists only for implementations
-    /// that were written before it and define `changes` instead.
-    fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
-        compat::to_actions(&self.changes(context))
-    }
+    fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction>;
 
     /// Its options in words, without the kind's name: `20 %`. Summaries of failures quote them.
     fn options(&self) -> String {
@@ -92,8 +85,6 @@ pub trait FaultEffect: fmt::Debug + fmt::Display + Send + Sync {
     fn lies(&self) -> ByzantineModes {
         ByzantineModes::NONE
     }
-
-    compat::released_effect_methods!();
 }
 
 /// The inputs from which a [`FaultEffect`] computes its actions.
@@ -145,6 +136,13 @@ impl FaultSpec {
             FaultAction::Machine { rule, .. } => rule.is_clear(),
             _ => action.link_faults().is_some_and(|(_, faults)| faults.is_clear()),
         })
+    }
+}
+
+impl PartialEq for FaultSpec {
+    /// Effects are trait objects, so they are compared by their debug output, which has all options.
+    fn eq(&self, other: &Self) -> bool {
+        format!("{self:?}") == format!("{other:?}")
     }
 }
 

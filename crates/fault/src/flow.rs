@@ -28,7 +28,6 @@ type Host = Option<NodeId>;
 
 /// What happens to a flow.
 #[derive(Clone, Copy, Debug, PartialEq)]
-#[non_exhaustive]
 pub enum FlowEffect {
     /// These rules apply to its packets: the first to those for the node, the second to those from it.
     Rules([LinkFaults; 2]),
@@ -59,7 +58,6 @@ pub enum FlowEffect {
 
 /// The options of a fault of flows. Each of its targets has one flow.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct FlowFault {
     /// What happens.
     pub effect: FlowEffect,
@@ -246,7 +244,6 @@ impl fmt::Display for FlowFault {
 
 /// A flow with its fault.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Flow {
     /// The other ends: nodes, and `None` for the clients.
     pub from: Vec<Option<NodeId>>,
@@ -298,7 +295,6 @@ impl Flow {
 
 /// What a [`FlowFilter`] needs to know of a packet.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct FlowPacket {
     /// The sender and the receiver; `None` for the clients.
     pub hosts: [Option<NodeId>; 2],
@@ -318,7 +314,6 @@ pub struct FlowPacket {
 
 /// What happens to one packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum FlowVerdict {
     /// It leaves after this delay.
     Pass(Duration),
@@ -439,9 +434,9 @@ mod tests {
         let (document, mut topology) = (document.unwrap(), Topology::new(3));
         topology.roles.insert("db".into(), vec![NodeId(1), NodeId(2)]);
         topology.spared = vec![NodeId(0)];
-        let schedule = Schedule::for_topology(FAULTS, &document.root(), Seed(1), Duration::from_secs(9), &topology);
+        let schedule = Schedule::from_plan(FAULTS, &document.root(), Seed(1), Duration::from_secs(9), &topology);
         document.finish().map_err(|errors| errors.to_string())?;
-        Ok(schedule.injections[0].spec())
+        Ok(schedule.injections[0].spec.clone())
     }
 
     /// The verdicts on a request of n1 to port 80 of n2, its reply, and on three packets of other flows.

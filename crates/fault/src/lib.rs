@@ -15,7 +15,7 @@
 //!   [`PacketShaper`].
 //! - [`FlowFault`]: a fault of only some traffic, by hosts and port, applied by a [`FlowFilter`].
 //! - [`HttpFilter`]: which requests of a flow get an HTTP error.
-//! - [`CallFilter`]: which calls of a flow an aimed fault hits.
+//! - [`CallFilter`]: selects the calls of a flow that a fault applies to.
 //! - [`ToxicChain`]: what Toxiproxy's toxics do to the bytes of a connection.
 //! - [`Regions`]: the latency between nodes without any fault.
 //! - [`SearchSpace`]: the faults and settings that a search may draw.
@@ -26,7 +26,6 @@
 mod action;
 mod active;
 mod call;
-mod compat;
 mod fault;
 mod flow;
 mod http;
@@ -48,8 +47,6 @@ mod trigger;
 pub use action::{FaultAction, undo_actions};
 pub use active::ActiveFaults;
 pub use call::{CallEffect, CallFilter, CallNames};
-#[doc(hidden)]
-pub use compat::*;
 pub use fault::{FaultContext, FaultEffect, FaultSpec};
 pub use flow::{Flow, FlowEffect, FlowFault, FlowFilter, FlowPacket, FlowVerdict};
 pub use http::{HttpExchange, HttpFilter};

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 /// A directed link between two nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct Link {
     /// The sender.
     pub from: NodeId,
@@ -17,7 +16,6 @@ pub struct Link {
 
 /// All faults of one [`Link`]. A new kind of link fault gets a field here.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct LinkFaults {
     /// Whether messages are dropped or delayed.
     pub messages: LinkRule,

@@ -15,7 +15,6 @@ pub(crate) use read::{MOVE_SECTION, STEP_SECTION};
 
 /// One entry of `[[faults.moves]]`. At its end all its faults are healed, and the system must recover.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct FaultMove {
     /// For reports.
     pub name: String,
@@ -29,7 +28,6 @@ pub struct FaultMove {
 
 /// A step of a [`FaultMove`].
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub enum MoveStep {
     /// Begins the fault with this id, or lets it wait for its event.
     Begin(u32),
@@ -43,7 +41,6 @@ pub enum MoveStep {
 
 /// What a step waits for.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub enum MoveWait {
     /// Its whole limit.
     Time,
@@ -61,7 +58,6 @@ pub enum MoveWait {
 
 /// Operations by their effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum OperationClass {
     /// Those without any.
     Reads,
@@ -73,7 +69,6 @@ pub enum OperationClass {
 
 /// Which operations the clients send.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ClientAccess {
     /// All of them, so both sides of a partition get some.
     #[default]

@@ -11,7 +11,6 @@ use crate::kinds::bandwidth::Bandwidth;
 
 /// The packet faults of one directed link.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct PacketRule {
     /// The probability that a packet arrives twice, from 0 to 1.
     pub duplicate: f64,
@@ -83,7 +82,6 @@ impl fmt::Display for PacketRule {
 
 /// What the packet rules of one directed link have done, in packets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PacketCounters {
     /// Delivered twice.
     pub duplicated: u64,

@@ -29,24 +29,13 @@ pub struct Injection {
     pub at: Duration,
     /// How long it lasts.
     pub lasts: Duration,
-    /// The fault in its released form: see [`spec`](Injection::spec).
-    #[doc(hidden)]
-    pub fault: crate::compat::Fault,
+    /// What happens, and to which nodes.
+    pub spec: FaultSpec,
     /// The seed for the fault's random choices.
     pub seed: Seed,
 }
 
 impl Injection {
-    /// The fault.
-    pub fn spec(&self) -> FaultSpec {
-        FaultSpec::from(&self.fault)
-    }
-
-    /// Changes the fault's target.
-    pub fn set_target(&mut self, target: FaultTarget) {
-        self.fault = FaultSpec { target, ..self.spec() }.into();
-    }
-
     /// When it ends, from the start of the load phase.
     pub fn end(&self) -> Duration {
         self.at.saturating_add(self.lasts)
@@ -54,7 +43,7 @@ impl Injection {
 
     /// The actions that inject the fault into `cluster`. The same cluster gives the same actions.
     pub fn actions(&self, cluster: &ClusterView) -> Vec<FaultAction> {
-        self.spec().actions(cluster, &mut self.seed.rng())
+        self.spec.actions(cluster, &mut self.seed.rng())
     }
 
     /// Its combined link faults in a cluster of `nodes` nodes, which a backend must support.
@@ -67,7 +56,7 @@ impl Injection {
 impl fmt::Display for Injection {
     /// `#2 kill leader at 5.00 s for 2.00 s`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "#{} {} at {} for {}", self.id, self.spec(), show_duration(self.at), show_duration(self.lasts))
+        write!(f, "#{} {} at {} for {}", self.id, self.spec, show_duration(self.at), show_duration(self.lasts))
     }
 }
 
@@ -81,27 +70,10 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// Reads the `[faults]` section. Errors are reported to the table.
+    /// Reads the `[faults]` section, which may name these `kinds`. Errors are reported to the table.
     ///
-    /// `load` is the length of the load phase and `nodes` their number. Every fault ends before the
-    /// load phase does.
-    pub fn from_plan(faults: &Table<'_>, seed: Seed, load: Duration, nodes: usize) -> Schedule {
-        Schedule::from_plan_with(FAULTS, faults, seed, load, nodes)
-    }
-
-    /// As [`Schedule::from_plan`], with a custom list of fault kinds.
-    pub fn from_plan_with(
-        kinds: &[&'static FaultKind],
-        faults: &Table<'_>,
-        seed: Seed,
-        load: Duration,
-        nodes: usize,
-    ) -> Schedule {
-        Schedule::for_topology(kinds, faults, seed, load, &Topology::new(nodes))
-    }
-
-    /// As [`Schedule::from_plan_with`], for a system that may have roles and spared nodes.
-    pub fn for_topology(
+    /// `load` is the length of the load phase. Every fault ends before that phase does.
+    pub fn from_plan(
         kinds: &[&'static FaultKind],
         faults: &Table<'_>,
         seed: Seed,
@@ -133,7 +105,7 @@ impl Schedule {
             id,
             at,
             lasts,
-            fault: fault.into(),
+            spec: fault,
             seed: seed.nth(u64::from(id)),
         });
         // Ids and seeds are kept, so omitting a fault does not affect the others.
@@ -170,14 +142,14 @@ impl Schedule {
             marked.map(|it| (it.get("at").unwrap_or_default(), it.get("lasts"), target(&it))).collect();
         injections
             .iter()
-            .filter(|it| keys.contains(&(it.at, Some(it.lasts), it.spec().target.to_string())))
+            .filter(|it| keys.contains(&(it.at, Some(it.lasts), it.spec.target.to_string())))
             .map(|it| it.id)
             .collect()
     }
 
     /// The capabilities that a testbed needs for all scheduled faults.
     pub fn needs(&self) -> BTreeSet<Requirement> {
-        self.injections.iter().flat_map(|injection| injection.spec().kind.needs).copied().collect()
+        self.injections.iter().flat_map(|injection| injection.spec.kind.needs).copied().collect()
     }
 
     /// When the last fault ends, from the start of the load phase.

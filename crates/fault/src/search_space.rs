@@ -14,7 +14,6 @@ use crate::target::{Topology, hint};
 
 /// What the search may vary. A plain run ignores it.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct SearchSpace {
     /// The failure model, if the plan declares one.
     pub faults: Option<Vec<&'static FaultKind>>,
@@ -32,7 +31,6 @@ pub struct SearchSpace {
 
 /// An entry of `explore.known`.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct KnownFailure {
     /// The name of a kind of finding.
     pub kind: String,
@@ -42,7 +40,6 @@ pub struct KnownFailure {
 
 /// The values that a setting may take.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum SettingRange {
     /// One of these, written as for `--set`. Invariant: there is at least one.
     OneOf(Vec<String>),
@@ -51,9 +48,6 @@ pub enum SettingRange {
 }
 
 impl SearchSpace {
-    #[doc(hidden)]
-    pub const UNDRAWABLE: [&str; 2] = ["rolling-restart", "lie"];
-
     /// The reference of the section.
     pub const SECTION: Section = SECTION;
 
@@ -61,12 +55,7 @@ impl SearchSpace {
     pub const SECTIONS: [Section; 2] = [SECTION, KNOWN];
 
     /// Reads the section, and reports errors to it.
-    pub fn from_plan(table: &Table<'_>, node_count: usize) -> SearchSpace {
-        SearchSpace::for_topology(table, &Topology::new(node_count))
-    }
-
-    /// As [`from_plan`](Self::from_plan), for a system with roles.
-    pub fn for_topology(table: &Table<'_>, topology: &Topology) -> SearchSpace {
+    pub fn from_plan(table: &Table<'_>, topology: &Topology) -> SearchSpace {
         if !table.is_present() {
             return SearchSpace::default();
         }

@@ -34,7 +34,6 @@ impl ClusterView {
 
 /// What a plan can name in a system, beside single nodes.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Topology {
     /// How many nodes it has.
     pub nodes: usize,
@@ -92,7 +91,6 @@ pub(crate) fn hint(wrong: &str, names: &[String]) -> String {
 
 /// Which nodes a fault affects. It is resolved when the fault starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum FaultTarget {
     /// The leader; any node when no leader is known.
     Leader,

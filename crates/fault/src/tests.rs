@@ -4,7 +4,7 @@
 use crate::{
     ActiveFaults, CLOCK, Clock, ClusterView, DELAY, Delay, Delivery, FAULTS, FULL_DISK, FaultAction, FaultEffect,
     FaultKind, FaultSpec, FaultTarget, FullDisk, KILL, Kill, LOSS, LinkRule, Loss, MachineRule, PARTITION, PAUSE,
-    Partition, PartitionShape, Pause, SLOW_DISK, Schedule, SlowDisk, WIPE, Wipe, reference,
+    Partition, PartitionShape, Pause, SLOW_DISK, Schedule, SlowDisk, Topology, WIPE, Wipe, reference,
 };
 use base::{NodeId, Rng, Seed};
 use expect_test::{Expect, expect};
@@ -334,7 +334,7 @@ fn schedule(text: &str, seed: u64) -> String {
 
 fn read(document: &Document, seed: u64, load: Duration) -> Schedule {
     let nodes = document.root().or("nodes", 5usize);
-    Schedule::from_plan(&document.root().section("faults"), Seed(seed), load, nodes)
+    Schedule::from_plan(FAULTS, &document.root().section("faults"), Seed(seed), load, &Topology::new(nodes))
 }
 
 fn check(text: &str, expected: Expect) {
@@ -512,9 +512,15 @@ fn the_registry_tells_all_about_every_kind() {
         text += &format!("[[faults.at]]\nat = '1s'\nlasts = '1s'\ntarget = 'n1'\nkind = '{}'\n", kind.name);
     }
     let document = Document::parse("plan.toml", &text).unwrap();
-    let schedule = Schedule::from_plan(&document.root().section("faults"), Seed(1), Duration::from_secs(900), 5);
+    let schedule = Schedule::from_plan(
+        FAULTS,
+        &document.root().section("faults"),
+        Seed(1),
+        Duration::from_secs(900),
+        &Topology::new(5),
+    );
     document.finish().unwrap();
-    let drawn: BTreeSet<&str> = schedule.injections.iter().map(|it| it.spec().kind.name).collect();
+    let drawn: BTreeSet<&str> = schedule.injections.iter().map(|it| it.spec.kind.name).collect();
     assert_eq!(drawn, names, "every kind can be asked for and is drawn");
     assert_eq!(plan::reference::undocumented(&document, &reference()), [""; 0], "every setting is documented");
 }
@@ -576,7 +582,7 @@ fn the_default_schedule_gives_the_system_time_to_recover() {
     let schedule = read(&document, 1, Duration::from_secs(30));
     document.finish().unwrap();
     assert!(document.warnings().is_empty(), "{}", document.warnings());
-    let leader = schedule.injections.iter().filter(|it| it.spec().target == FaultTarget::Leader).count();
+    let leader = schedule.injections.iter().filter(|it| it.spec.target == FaultTarget::Leader).count();
     assert_eq!(leader, 4);
     for pair in schedule.injections.windows(2) {
         assert!(pair[1].at >= pair[0].end() + Duration::from_millis(2500), "{} then {}", pair[0], pair[1]);
@@ -634,7 +640,13 @@ fn what_is_wrong_with_a_machine_adds_up() {
 fn a_clock_that_stands_still_is_refused() {
     let text = "[[faults.at]]\nat = '1s'\nlasts = '1s'\nkind = 'clock'\ntarget = 'leader'\nslow = '95%'";
     let error = Document::parse("my.toml", text).map(|document| {
-        Schedule::from_plan(&document.root().section("faults"), Seed(1), Duration::from_secs(10), 3);
+        Schedule::from_plan(
+            FAULTS,
+            &document.root().section("faults"),
+            Seed(1),
+            Duration::from_secs(10),
+            &Topology::new(3),
+        );
         document.finish().expect_err("refused").to_string()
     });
     assert!(error.is_ok_and(|text| text.contains("stand still")));

@@ -19,7 +19,6 @@ use self::stage::ToxicStage;
 
 /// What a toxic does to a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum ToxicKind {
     /// Data arrives later.
     Latency {
@@ -51,7 +50,6 @@ pub enum ToxicKind {
 
 /// A toxic of a flow.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct StreamToxic {
     /// What it does.
     pub kind: ToxicKind,
@@ -90,7 +88,6 @@ impl ActiveToxic {
 
 /// What a stream carries.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum StreamItem {
     /// At least one byte.
     Data(Vec<u8>),

@@ -14,7 +14,6 @@ pub(crate) const NTH: Field = field("nth", "whole number", "`1`", "at which of t
 
 /// The kinds of observable node events. Each event has a subject, which a trigger can match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum EventKind {
     /// `fsync`, `fdatasync` or `msync`. The subject is the file's path.
     Fsync,
@@ -81,7 +80,6 @@ impl EventKind {
 
 /// The event at which a fault begins.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Trigger {
     /// The kind of event.
     pub event: EventKind,
@@ -126,7 +124,7 @@ impl Trigger {
             entry.error("after", format!("`{path}` has both `before` and `after`"), "take one of them out");
         }
         let nth = read_nth(entry);
-        let matching = read_matching(entry);
+        let matching = read(entry);
         let (node, targets_event_node) = (entry.get("node"), !entry.keys().contains(&"target"));
         let event = before.or(after)?;
         let (following, from_start) = (entry.get::<String>("following"), entry.get("from_start") == Some(true));
@@ -187,7 +185,7 @@ pub(crate) fn read_nth(entry: &Table<'_>) -> u32 {
     nth
 }
 
-pub(crate) fn read_matching(entry: &Table<'_>) -> Option<Regex> {
+pub(crate) fn read(entry: &Table<'_>) -> Option<Regex> {
     let pattern = entry.get::<String>("matching")?;
     let message = |error| format!("`{}.matching` is no regular expression: {error}", entry.path());
     let help = "put `\\` before a character that stands for itself";
@@ -209,7 +207,6 @@ impl fmt::Display for Trigger {
 
 /// The event that a trigger was waiting for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct TriggerHit {
     /// The id of the fault.
     pub id: u32,

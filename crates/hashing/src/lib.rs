@@ -75,7 +75,6 @@
 mod bounded;
 mod bugs;
 mod compare;
-mod compat;
 mod maglev;
 mod member;
 mod numbered;
@@ -88,8 +87,6 @@ mod scheme;
 pub use bounded::{Bounded, capacity};
 pub use bugs::{BUGS, PlantedBug};
 pub use compare::{MemberGroup, SchemeMetrics, compare, median_and_worst};
-#[doc(hidden)]
-pub use compat::*;
 pub use maglev::Maglev;
 pub use member::{Member, key};
 pub use numbered::{Numbered, jump, modulo};

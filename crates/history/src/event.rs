@@ -32,8 +32,6 @@ mod normalize;
 mod reply;
 mod value;
 
-#[doc(hidden)]
-pub use crate::compat::event::*;
 pub use export::{Notation, export};
 pub use intern::Interner;
 pub(crate) use name_cache::NameCache;

@@ -3,7 +3,6 @@
 base::named_enum! {
     /// Something that a client has done or met, which reports count.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    #[non_exhaustive]
     pub enum Incident {
         /// A request was sent a second time.
         Repeat => "repeated requests",

@@ -24,7 +24,6 @@
 mod admin;
 pub mod agent_times;
 mod bodies;
-mod compat;
 pub mod csv;
 mod datum;
 pub mod edn;
@@ -56,8 +55,6 @@ mod tail;
 pub mod txn;
 
 pub use admin::{AdminAction, AdminOperation};
-#[doc(hidden)]
-pub use compat::*;
 pub use datum::Datum;
 pub use error::{OpenError, TextError};
 pub use excerpt::excerpt;

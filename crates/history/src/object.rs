@@ -12,8 +12,6 @@ use crate::operation::Outcome;
 
 mod from_events;
 
-#[doc(hidden)]
-pub use crate::compat::object::*;
 pub use from_events::{from_events, is_keyed};
 
 /// No value: an empty queue, no token, a missing balance or argument.

@@ -59,7 +59,6 @@ pub fn events(path: &Path) -> Result<Events, OpenError> {
 
 /// An operation that has succeeded, and is in no segment.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct UnrecordedOperation {
     /// Its fixed-size part.
     pub operation: Operation,

@@ -25,8 +25,6 @@ use std::time::Duration;
 use memmap2::{MmapOptions, MmapRaw};
 use rustix::fs::FallocateFlags;
 
-#[doc(hidden)]
-pub use crate::compat::segment::*;
 use crate::error::OpenError;
 use crate::operation::Operation;
 use crate::record::{self, BodyOffsets};

@@ -110,21 +110,12 @@ impl Tail {
         }
     }
 
-    /// Yields the new events. Returns false once the recorder has finished; its last records are
-    /// then in its files.
+    /// Yields the new events, each with its body: its non-numeric argument or result, or nil. Returns
+    /// false once the recorder has finished; its last records are then in its files.
     ///
     /// # Errors
-    /// If a segment cannot be mapped, or holds an invalid record.
-    pub fn poll(&mut self, on_event: &mut dyn FnMut(TailEvent)) -> io::Result<bool> {
-        self.poll_bodies(&mut |event, _| on_event(event))
-    }
-
-    /// Like [`poll`](Tail::poll), with each event's body: its non-numeric argument or result, or
-    /// nil.
-    ///
-    /// # Errors
-    /// As [`poll`](Tail::poll), and if the side file cannot be read.
-    pub fn poll_bodies(&mut self, on_event: &mut dyn FnMut(TailEvent, Datum)) -> io::Result<bool> {
+    /// If a segment cannot be mapped or holds an invalid record, or the side file cannot be read.
+    pub fn poll(&mut self, on_event: &mut dyn FnMut(TailEvent, Datum)) -> io::Result<bool> {
         let gate = Arc::clone(&self.gate);
         let closed = gate.0.lock().unwrap_or_else(PoisonError::into_inner);
         if *closed {

@@ -20,8 +20,6 @@ use base::Time;
 use crate::labels::Labels;
 use crate::operation::Outcome;
 
-#[doc(hidden)]
-pub use crate::compat::txn::*;
 pub use builder::{Builder, TooLarge};
 pub use import::from_events;
 pub use notation::notation;

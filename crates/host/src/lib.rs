@@ -14,7 +14,6 @@
 
 #![forbid(unsafe_code)]
 
-mod compat;
 mod disk;
 pub mod log;
 mod net;
@@ -24,8 +23,6 @@ mod serve;
 mod stop;
 mod timers;
 
-#[doc(hidden)]
-pub use compat::*;
 pub use disk::Disk;
 pub use net::Limits;
 pub use probe::{NodeStatus, byzantine_request, probe, probe_request, read_observation};

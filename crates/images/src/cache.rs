@@ -18,7 +18,6 @@ const DESCRIPTION: &str = "image.json";
 
 /// An unpacked image.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Image {
     /// The digest by which it is cached.
     pub digest: String,
@@ -90,29 +89,11 @@ impl ImageCache {
         self.load(&digest, unpack).map(Some)
     }
 
-    /// The image with this id of an engine. If it is not cached, `save` writes it into a file.
-    ///
-    /// # Errors
-    /// Those of `save`, and as [`load_from_archive`](Self::load_from_archive).
-    pub fn load_saved(&self, id: &str, save: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<Image> {
-        self.load(id, |folder| {
-            let file = folder.join("saved.tar");
-            let archive = save(&file).and_then(|()| ImageArchive::open(&file))?;
-            self.unpack_into(
-                folder,
-                id,
-                &archive,
-                archive.images.first().ok_or(invalid("the engine has saved no image"))?,
-            )?;
-            fs::remove_file(file)
-        })
-    }
-
-    /// As [`load_saved`](Self::load_saved), for any text that identifies an image. The image is cached
+    /// The image that `key` identifies. If it is not cached, `save` writes it into a file. It is cached
     /// by the digest of its configuration, like that of an archive, and so only once for all its keys.
     ///
     /// # Errors
-    /// As [`load_saved`](Self::load_saved).
+    /// Those of `save`, and as [`load_from_archive`](Self::load_from_archive).
     pub fn load_by_key(&self, key: &str, save: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<Image> {
         let alias = self.path_of(&sha256(key.as_bytes())).with_extension("key");
         let lock = File::options().create(true).append(true).open(&alias)?;

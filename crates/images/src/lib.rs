@@ -1,8 +1,11 @@
-//! Container images as folders, for runs without an engine.
+//! Unpacks container images into folders, so that their programs can run without a container
+//! engine.
 //!
 //! - [`ImageCache`]: unpacks each image once, and keeps it by its digest.
-//! - [`ImageArchive`]: what Docker, Podman or Buildah has saved. `reference` compares names.
-//! - `layers`: applies a layer, which is not trusted. [`resolve_in_root`] keeps paths inside.
+//! - [`ImageArchive`]: reads an archive that Docker, Podman or Buildah has saved. `reference`
+//!   compares the names of images.
+//! - `layers`: unpacks a layer without trusting its paths. [`resolve_in_root`] keeps them inside
+//!   the image.
 
 #![forbid(unsafe_code)]
 
@@ -45,5 +48,5 @@ fn sha256(bytes: &[u8]) -> String {
 }
 
 fn digest_text(digest: ring::digest::Digest) -> String {
-    digest.as_ref().iter().fold("sha256:".into(), |text, byte| text + &format!("{byte:02x}"))
+    format!("sha256:{}", hex::encode(digest))
 }

@@ -2,7 +2,6 @@
 
 /// How well an archive's image fits a name. Better matches sort first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum ImageMatch {
     /// It has that name or digest.
     Exact,

@@ -16,7 +16,6 @@ pub trait OperationFilter: Debug + Send + Sync + std::panic::RefUnwindSafe {
 
 /// An operation that is about to be sent.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct DueOperation {
     /// The time on the run's clock.
     pub at: Time,

@@ -37,7 +37,6 @@
 //! arrival.
 
 mod admin_client;
-mod compat;
 mod connection;
 mod engine;
 mod filter;
@@ -65,8 +64,6 @@ mod tls;
 mod transport;
 
 pub use admin_client::AdminClient;
-#[doc(hidden)]
-pub use compat::*;
 pub use engine::Engine;
 pub use filter::{DueOperation, OperationFilter};
 pub use machine::SchedulerStats;

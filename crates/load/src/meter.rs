@@ -15,7 +15,6 @@ pub struct LoadMeter(Arc<Mutex<LoadTotals>>);
 
 /// The operations that have ended so far.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct LoadTotals {
     /// Their outcomes.
     pub counts: OutcomeCounts,

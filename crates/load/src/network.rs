@@ -213,7 +213,6 @@ impl<W: Transport> Network<W> {
                 Effect::Progress(token) => self.progress.push((token, Progress::Event, now)),
                 Effect::Incident(incident, text) => self.stats.count(incident, || plan::secret::redact(&text)),
                 Effect::Measure(name, time) => self.stats.record(&name, time),
-                _ => return Err(io::Error::other("this engine does not support an effect that the client requested")),
             }
         }
         effects.clear();

@@ -99,7 +99,6 @@ impl OutcomeCounts {
 
 /// The operations that a balancer has sent to one server.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ServerReport {
     /// Their outcomes.
     pub counts: OutcomeCounts,

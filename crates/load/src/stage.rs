@@ -23,7 +23,6 @@ pub struct Stage<'a> {
 }
 
 /// The operations of a stage.
-#[non_exhaustive]
 pub enum Work<'a> {
     /// A workload at a load profile.
     Load {

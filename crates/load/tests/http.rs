@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use base::Seed;
 use history::{Completion, Outcome, Phase, Request};
+use http_driver::http_client::HttpClient;
+use http_driver::http_template::{TemplateExchange, Templates};
 use load::{Control, Engine, EngineOptions, Limit, OutcomeCounts, Stage, Work};
 use proto::Target;
-use system::http_client::HttpClient;
-use system::http_template::{TemplateExchange, Templates};
 use testkit::http::{HttpRequest, Server, Store, Then};
 use workload::Profile;
 use workload::register::{Options, Register};

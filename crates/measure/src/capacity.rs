@@ -130,7 +130,6 @@ impl CapacitySearch {
     }
 
     /// Records a run that was stopped after this share of its time.
-    #[doc(hidden, alias = "internal")]
     pub fn record_part(&mut self, attempt: RateAttempt, share: f64) {
         if self.is_confirming() {
             self.first_confirmation.get_or_insert(self.attempts.len());
@@ -140,25 +139,21 @@ impl CapacitySearch {
     }
 
     /// Ends the search with its last run, which is undecided for a reason that a repeat would have too.
-    #[doc(hidden, alias = "internal")]
     pub fn give_up(&mut self) {
         self.has_given_up = true;
     }
 
     /// Whether the next run is a long one, which confirms that its rate lasts.
-    #[doc(hidden, alias = "internal")]
     pub fn is_confirming(&self) -> bool {
         self.first_confirmation.is_some() || self.next_short_rate().is_none()
     }
 
     /// The long runs.
-    #[doc(hidden, alias = "internal")]
     pub fn confirmations(&self) -> &[RateAttempt] {
         &self.attempts[self.first_confirmation.unwrap_or(self.attempts.len())..]
     }
 
     /// The lowest and the highest rate inside the bracket that have both passed and failed.
-    #[doc(hidden, alias = "internal")]
     pub fn mixed_rates(&self) -> Option<(f64, f64)> {
         let mixed = Bracket::new(&self.tallies()).mixed;
         mixed.first().copied().zip(mixed.last().copied())

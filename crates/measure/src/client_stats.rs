@@ -13,7 +13,6 @@ use crate::histogram::Histogram;
 /// What the clients of one stage have counted and timed.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ClientStats {
     /// By the name of an [`Incident`]: its count, and the explanation of the first.
     pub incidents: BTreeMap<String, (u64, String)>,

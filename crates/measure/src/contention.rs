@@ -29,7 +29,6 @@ const WAIT_MARGIN: f64 = 2.0;
 /// The use of the processors on which a run may execute. Each time is a total since some start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ProcessorSample {
     /// When, in nanoseconds of the run.
     pub at_ns: u64,
@@ -53,7 +52,6 @@ impl ProcessorSample {
 /// What competed with a run for the processors.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct OutsideWork {
     /// How many processors the run could use.
     pub processors: u32,

@@ -12,12 +12,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::histogram::{Histogram, Latency};
 use crate::measurement::Measurement;
+use crate::median::median;
 use crate::recovery::{LoopMode, Recovery, RecoveryOutcome};
 use crate::series::{Series, Span, Window};
-use crate::trend::{Point, Trend, median};
-
-#[doc(hidden)]
-pub use crate::compat::growth::*;
+use crate::trend::{Point, Trend};
 
 /// The scale and suffix for displaying an amount, such as a million and ` MB`.
 pub fn suitable_unit(unit: &str, amount: f64) -> (f64, &'static str) {
@@ -257,7 +255,7 @@ fn is_disturbed(window: &Window, series: &Series, recoveries: &[Recovery]) -> bo
 /// Whether the offered load was about constant.
 fn is_constant_load(windows: &[ServiceWindow]) -> bool {
     let offered = || windows.iter().map(|it| it.window.asked as f64);
-    let typical = median(offered());
+    let typical = median(offered().collect());
     let outliers = offered().filter(|offered| (offered - typical).abs() > typical * 0.3).count();
     outliers * 20 <= windows.len()
 }

@@ -31,18 +31,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const NO_SERVER: NodeId = NodeId(u16::MAX);
 
 /// The operations that were due within `span`, as an interval log. `began` is the start of the span
-/// in seconds of the Unix epoch.
-pub fn hlog(operations: impl IntoIterator<Item = Operation>, span: Span, began: f64) -> String {
-    hlog_with_steps(operations, span, began, &[])
-}
-
-/// Like [`hlog`], with a tagged line for each scenario step. `steps[key]` is the step's name.
-pub fn hlog_with_steps(
-    operations: impl IntoIterator<Item = Operation>,
-    span: Span,
-    began: f64,
-    steps: &[String],
-) -> String {
+/// in seconds of the Unix epoch. Each scenario step gets a tagged line; `steps[key]` is its name.
+pub fn hlog(operations: impl IntoIterator<Item = Operation>, span: Span, began: f64, steps: &[String]) -> String {
     // A tag has no commas or spaces.
     let tag = |step: &String| step.replace(": ", ":").replace(|c: char| c == ',' || c.is_whitespace(), "_");
     let tags: Vec<String> = steps.iter().map(tag).collect();
@@ -191,7 +181,8 @@ mod tests {
             operation(3_100, 100, Request::read(1), Completion::info(ErrorKind::Timeout)),
             operation(3_600, 100, Request::read(1), Completion::ok(1)),
         ];
-        let log = hlog(operations, Span { start: Time(1_000_000_000), end: Time(3_500_000_000) }, 1_700_000_000.25);
+        let log =
+            hlog(operations, Span { start: Time(1_000_000_000), end: Time(3_500_000_000) }, 1_700_000_000.25, &[]);
         assert!(IntervalLogIterator::new(log.as_bytes()).all(|entry| entry.is_ok()));
         expect![[r##"
             #[Latencies in ns from when operations were due; those that got no answer count as 3600 s]

@@ -1,22 +1,23 @@
 //! Computes latency, throughput, availability and recovery from the operations of a history, and
-//! the statistics to compare runs. Pure.
+//! the statistics that compare runs. This crate does no I/O.
 //!
 //! - [`Measurement`]: everything that is measured of one run, from its operations alone.
 //! - [`Histogram`]: latencies in constant memory, three significant digits; operations never
 //!   answered count as infinite.
 //! - [`hlog()`]: latencies as an interval log for HdrHistogram's tools.
-//! - [`steps()`]: the same for each step of scenarios; [`servers()`]: for each server.
-//! - [`Series`]: the same over time, window by window.
+//! - [`steps()`], [`servers()`]: the measurements of each step of a scenario, and of each server.
+//! - [`Series`]: the measurements of each window of time.
 //! - [`logs`]: the records that went through logs, and the lag of their consumers.
 //! - [`recovery`]: the recovery time after a fault, and the longest gap without an `ok`.
-//! - [`growth`]: trends over a long run: memory, open files and disk of each node, and latency.
-//!   [`Trend`] tells it from noise.
-//! - [`lateness`]: whether the load generator was at fault; [`Contention`]: whether other work on the
-//!   machine was.
-//! - [`Objective`]: a threshold that the run must meet; [`LoadBounds`]: when it no longer can.
+//! - [`growth`]: how latency and the memory, open files and disk of each node grow over a long run.
+//!   [`Trend`] distinguishes growth from noise.
+//! - [`lateness`], [`Contention`]: whether the load generator, or other work on the machine, has
+//!   distorted the latencies.
+//! - [`Objective`]: a threshold that the run must meet. [`LoadBounds`] detects when it can no
+//!   longer be met.
 //! - [`overload`]: what a system does when the offered load exceeds its capacity, and after that.
-//! - [`Paired`]: whether one thing is faster than another, from runs in pairs; [`Unpaired`]: from
-//!   runs of different times.
+//! - [`Paired`], [`Unpaired`]: whether one variant is faster than another, from runs that were made
+//!   in pairs or at different times.
 //! - [`capacity`]: the highest rate that a system can take, from runs at several rates.
 //! - [`scalability`]: how throughput grows with size, and where it ends.
 
@@ -25,7 +26,6 @@
 mod budget;
 pub mod capacity;
 mod client_stats;
-mod compat;
 mod contention;
 mod error_bar;
 pub mod growth;
@@ -35,6 +35,7 @@ pub mod lateness;
 mod limits;
 pub mod logs;
 mod measurement;
+mod median;
 mod objective;
 pub mod overload;
 mod paired;
@@ -48,19 +49,18 @@ mod unpaired;
 
 pub use budget::{LatencySummary, LoadBounds};
 pub use client_stats::ClientStats;
-#[doc(hidden)]
-pub use compat::*;
 pub use contention::{Contention, OutsideWork, ProcessorSample};
 pub use error_bar::ErrorBar;
 pub use growth::{Growth, GrowthMetric, ResourceSample};
 pub use histogram::{Histogram, Latency, SpectrumPoint};
 pub use history::Incident;
-pub use hlog::{hlog, hlog_with_steps};
+pub use hlog::hlog;
 pub use lateness::Trust;
 pub use measurement::{FunctionMetrics, Measurement, Outcomes};
+pub use median::median;
 pub use objective::{Objective, ObjectiveInputs, ObjectiveResult, ObjectiveStatus};
 pub use overload::{Overload, Stress};
-pub use paired::{CONFIDENCE, Interval, MAX_PAIRS, Paired, median};
+pub use paired::{CONFIDENCE, Interval, MAX_PAIRS, Paired};
 pub use recovery::{FaultSpan, LoopMode, Recovery, RecoveryOutcome};
 pub use series::{Series, Span, Window};
 pub use servers::servers;

@@ -16,7 +16,6 @@ const MIN_WINDOW_NANOS: u64 = 250_000_000;
 
 /// An operation counts when it completes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LogMeasurement {
     /// The length of a window.
     pub window: Duration,
@@ -28,7 +27,6 @@ pub struct LogMeasurement {
 
 /// The records of one window.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LogWindow {
     /// Those that were acknowledged.
     pub acknowledged: u64,

@@ -2,7 +2,6 @@
 //! them again.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use history::{ErrorKind, Function, History, Operation, Outcome, Phase};
 
@@ -128,13 +127,6 @@ impl Measurement {
         measurement.achieved_rate = per_second(completed, span.length());
         measurement.growths = crate::growth::service_trends(&measurement, mode);
         measurement
-    }
-
-    /// The longest recovery; `None` when a fault was not recovered from or not measured, or when
-    /// there was none.
-    pub fn longest_recovery(&self) -> Option<Duration> {
-        let times: Option<Vec<Duration>> = self.recoveries.iter().map(|recovery| recovery.recovered.time()).collect();
-        times?.into_iter().max()
     }
 
     fn count(&mut self, operation: &Operation) {

@@ -13,9 +13,9 @@
 use std::time::Duration;
 
 use crate::histogram::Latency;
+use crate::median::median;
 use crate::recovery::{LoopMode, RecoveryOutcome, recovered_from_load};
 use crate::series::{Series, Span, Window};
-use crate::trend::median;
 
 /// How a system coped with a load that changes.
 #[derive(Clone, Debug, PartialEq)]
@@ -83,7 +83,7 @@ pub(crate) fn stress(series: &Series, mode: LoopMode) -> Option<Stress> {
             let baseline_end = windows[..first].iter().rposition(has_similar_load).map_or(first, |index| index + 1);
             recovered_from_load(series, mode, at(baseline_end), span.end)
         });
-        let completed = median(windows[first..end].iter().map(Window::goodput));
+        let completed = median(windows[first..end].iter().map(Window::goodput).collect());
         Overload { span, completed, kept_up, recovered }
     });
     Some(Stress { asked: peak, best, overload })
@@ -94,7 +94,7 @@ fn first_overload(windows: &[Window]) -> Option<(usize, usize, f64)> {
     let (mut kept_up, mut baseline) = (0.0f64, Vec::new());
     for index in 0..windows.len() {
         let window = &windows[index];
-        let baseline_p50 = median(baseline.iter().copied());
+        let baseline_p50 = median(baseline.to_vec());
         let lasts = || windows.get(index + 1).is_none_or(|next| falls_behind(next, baseline_p50));
         if !baseline.is_empty() && offered_rate(window) > kept_up * 1.1 && falls_behind(window, baseline_p50) && lasts()
         {

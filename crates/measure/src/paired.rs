@@ -10,6 +10,8 @@
 //! - the estimate: the median of all pairwise means, with the interval that inverts Wilcoxon's
 //!   signed-rank test (Hodges & Lehmann 1963, "Estimates of location based on rank tests").
 
+use crate::median::median;
+
 /// The estimated ratio B / A, from paired runs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Paired {
@@ -68,16 +70,6 @@ impl Paired {
     pub fn is_resolved(&self) -> bool {
         self.p < 1.0 - CONFIDENCE
     }
-}
-
-/// The middle value; of an even number, the mean of the two in the middle.
-///
-/// # Panics
-/// If `values` is empty.
-pub fn median(mut values: Vec<f64>) -> f64 {
-    values.sort_by(f64::total_cmp);
-    let middle = values.len() / 2;
-    if values.len() % 2 == 1 { values[middle] } else { (values[middle - 1] + values[middle]) / 2.0 }
 }
 
 /// The mean of every pair of values, each with itself too, in order (Walsh averages).

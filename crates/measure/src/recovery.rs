@@ -35,9 +35,6 @@ use crate::series::{Series, Span, Window};
 
 mod outages;
 
-#[doc(hidden)]
-pub use crate::compat::recovery::*;
-
 /// How long goodput and p99 must stay good to count as recovered.
 pub const HOLD: Duration = Duration::from_secs(2);
 /// The share of the baseline goodput that must be reached.

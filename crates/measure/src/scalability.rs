@@ -12,9 +12,6 @@ use std::ops::RangeInclusive;
 
 use base::Seed;
 
-#[doc(hidden)]
-pub use crate::compat::scalability::*;
-
 /// The minimum number of distinct sizes for fitting three parameters.
 pub const MIN_SIZES: usize = 6;
 

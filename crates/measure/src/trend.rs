@@ -17,6 +17,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::median::{median, median_of_sorted};
+
 /// More points are merged down to this number, because the fit compares all pairs.
 const MAX_POINTS: usize = 120;
 /// With fewer points, noise can look like a trend.
@@ -139,7 +141,7 @@ impl Line<'_> {
         slopes.sort_unstable_by(f64::total_cmp);
         let slope = median_of_sorted(&slopes);
         let intercepts: Vec<f64> = points.iter().map(|point| point.value - slope * point.at).collect();
-        let offset = median(intercepts.iter().copied());
+        let offset = median(intercepts.to_vec());
         let residuals: Vec<f64> = intercepts.iter().map(|it| it - offset).collect();
         Line { points, slopes, slope, effective_size: effective_size(&residuals), residuals }
     }
@@ -174,7 +176,7 @@ impl Line<'_> {
             per_second: self.slope,
             low: slope_at_rank((pairs - margin) / 2.0 - 1.0),
             high: slope_at_rank((pairs + margin) / 2.0),
-            level: median(self.points.iter().map(|point| point.value)),
+            level: median(self.points.iter().map(|point| point.value).collect()),
             start: self.points.first().map_or(0.0, |point| point.at),
             end: self.points.last().map_or(0.0, |point| point.at),
         }
@@ -182,7 +184,7 @@ impl Line<'_> {
 
     fn is_sustained(&self) -> bool {
         let parts = (0..PARTS).map(|part| part_of(self.points, part, PARTS));
-        let parts: Vec<f64> = parts.map(|part| median(part.iter().map(|point| point.value))).collect();
+        let parts: Vec<f64> = parts.map(|part| median(part.iter().map(|point| point.value).collect())).collect();
         let trend = self.trend();
         let expected = trend.change() / PARTS as f64;
         let flat_parts = parts.windows(2).filter(|pair| (pair[1] - pair[0]) / expected < 0.25).count();
@@ -192,7 +194,7 @@ impl Line<'_> {
 
     /// The RMS of the median residuals of twelve parts, which ignores short spikes.
     fn residual_spread(&self) -> f64 {
-        let parts = (0..2 * PARTS).map(|part| median(part_of(&self.residuals, part, 2 * PARTS).iter().copied()));
+        let parts = (0..2 * PARTS).map(|part| median(part_of(&self.residuals, part, 2 * PARTS).to_vec()));
         let parts: Vec<f64> = parts.collect();
         (squares(&parts) / parts.len() as f64).sqrt()
     }
@@ -248,27 +250,14 @@ fn downsample(points: &[Point]) -> Vec<Point> {
     let group_size = points.len().div_ceil(MAX_POINTS).max(1);
     let groups = points.chunks_exact(group_size);
     let merge = |group: &[Point]| Point {
-        at: median(group.iter().map(|point| point.at)),
-        value: median(group.iter().map(|point| point.value)),
+        at: median(group.iter().map(|point| point.at).collect()),
+        value: median(group.iter().map(|point| point.value).collect()),
     };
     groups.map(merge).collect()
 }
 
 fn squares(values: &[f64]) -> f64 {
     values.iter().map(|value| value * value).sum()
-}
-
-pub(crate) fn median(values: impl Iterator<Item = f64>) -> f64 {
-    let mut values: Vec<f64> = values.collect();
-    values.sort_unstable_by(f64::total_cmp);
-    median_of_sorted(&values)
-}
-
-fn median_of_sorted(sorted: &[f64]) -> f64 {
-    match sorted.len() {
-        0 => 0.0,
-        count => (sorted[(count - 1) / 2] + sorted[count / 2]) / 2.0,
-    }
 }
 
 #[cfg(test)]

@@ -9,7 +9,8 @@
 //! - the estimate: the median of all differences, with the interval that inverts that test (Hodges
 //!   & Lehmann 1963).
 
-use crate::paired::{CONFIDENCE, Interval, cumulative, interval, median};
+use crate::median::median;
+use crate::paired::{CONFIDENCE, Interval, cumulative, interval};
 
 /// The estimated ratio B / A, from unpaired runs.
 #[derive(Clone, Debug, PartialEq)]

@@ -56,7 +56,8 @@ impl Diagnostic {
     /// Values from the plan are quoted in messages: they are cut and made printable like the
     /// excerpt.
     pub(crate) fn new(severity: Severity, place: Location, message: &str, help: &str) -> Self {
-        let (message, help) = (shortened(message, MAX_MESSAGE_CHARS), shortened(help, MAX_MESSAGE_CHARS));
+        let (message, help) =
+            (printable_excerpt(message, MAX_MESSAGE_CHARS), printable_excerpt(help, MAX_MESSAGE_CHARS));
         Diagnostic { severity, message, help, place }
     }
 }
@@ -129,7 +130,7 @@ impl Location {
             file: file.to_owned(),
             line: text[..line_start].matches('\n').count() + 1,
             column,
-            excerpt: shortened(text[line_start..line_end].trim_end_matches('\r'), excerpt_chars),
+            excerpt: printable_excerpt(text[line_start..line_end].trim_end_matches('\r'), excerpt_chars),
             width,
         }
     }
@@ -142,9 +143,8 @@ const MAX_EXCERPT_CHARS: usize = 160;
 const MAX_MESSAGE_CHARS: usize = 600;
 
 /// The printable text, cut after `max_chars`. The `...` lets redaction find a secret that was cut.
-fn shortened(text: &str, max_chars: usize) -> String {
-    let cut = if text.chars().nth(max_chars).is_some() { "..." } else { "" };
-    text.chars().take(max_chars).map(printable).chain(cut.chars()).collect()
+fn printable_excerpt(text: &str, max_chars: usize) -> String {
+    base::text::shortened(text, max_chars).chars().map(printable).collect()
 }
 
 /// Keeps a plan from writing control sequences to the terminal; one character stays one column.

@@ -7,7 +7,7 @@ use crate::effective::EffectivePlan;
 use crate::environment::Environment;
 use crate::inherit::KIND_KEYS;
 use crate::secret::Secrets;
-use crate::suggest::{listed, nearest};
+use crate::suggest::{nearest, quoted_list};
 use crate::table::Table;
 use crate::tree::{self, Entry, Item, Span, TableNode, Value};
 use std::cell::{RefCell, RefMut};
@@ -439,7 +439,7 @@ impl Document {
             }
             (None, Some(other)) => format!("it belongs to {}", bracketed(other)),
             (None, None) if known.is_empty() => String::new(),
-            (None, None) => format!("known here: {}", listed(known.iter().map(|it| it.key.as_str()))),
+            (None, None) => format!("known here: {}", quoted_list(known.iter().map(|it| it.key.as_str()))),
         };
         let source = &self.sources[entry.key_span.source];
         let location = Location::new(&source.name, &source.text, entry.key_span.start, entry.key_span.end);

@@ -10,7 +10,6 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b
 
 /// The escaping that a placeholder needs where it stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Escape {
     /// Plain text.
     None,
@@ -64,7 +63,6 @@ impl Escape {
 
 /// The syntax of a request body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum BodyFormat {
     /// Plain text, or an unknown format.
     Text,

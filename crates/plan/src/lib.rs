@@ -26,7 +26,6 @@
 #![forbid(unsafe_code)]
 
 mod cascade;
-mod compat;
 mod credentials;
 mod diagnostic;
 mod document;
@@ -45,8 +44,6 @@ pub mod toml_text;
 mod tree;
 mod value;
 
-#[doc(hidden)]
-pub use compat::*;
 pub use credentials::OverrideSecrets;
 pub use diagnostic::{Diagnostic, Diagnostics, Location, Severity};
 pub use document::Document;

@@ -40,7 +40,6 @@ use search::SecretSearch;
 pub const REDACTED: &str = "[redacted]";
 
 /// Whether a parameter of a URL's query holds a secret. A short or plain `key` is that of a store.
-#[doc(hidden, alias = "internal")]
 pub fn is_secret_parameter(name: &str, value: &str) -> bool {
     const MIN_KEY_BYTES: usize = 12;
     let lower = name.to_lowercase();
@@ -51,7 +50,6 @@ pub fn is_secret_parameter(name: &str, value: &str) -> bool {
 
 /// Whether a value is the number of a payment card, by its first digit, its length and its check digit.
 /// It may be written in groups.
-#[doc(hidden, alias = "internal")]
 pub fn is_card_number(value: &str) -> bool {
     let digits: Option<Vec<u32>> = value.chars().filter(|c| !" -".contains(*c)).map(|c| c.to_digit(10)).collect();
     let Some(digits @ [2..=6, ..]) = digits.as_deref() else { return false };
@@ -74,8 +72,7 @@ pub fn is_distinctive(value: &str) -> bool {
 pub fn pseudonym(key: &str, value: &str) -> String {
     let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, key.as_bytes());
     let tag = ring::hmac::sign(&key, value.as_bytes());
-    let digits: String = tag.as_ref()[..10].iter().map(|byte| format!("{byte:02x}")).collect();
-    format!("secret-{digits}")
+    format!("secret-{}", hex::encode(&tag.as_ref()[..10]))
 }
 
 /// Secret values, each with the text that replaces it.

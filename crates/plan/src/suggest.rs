@@ -36,13 +36,9 @@ fn is_either_prefix(name: &str, candidate: &str) -> bool {
 }
 
 /// `` `a`, `b` and `c` ``
-pub(crate) fn listed<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
+pub(crate) fn quoted_list<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
     let quoted: Vec<String> = names.into_iter().map(|name| format!("`{name}`")).collect();
-    match quoted.split_last() {
-        None => "nothing".to_owned(),
-        Some((last, [])) => last.clone(),
-        Some((last, rest)) => format!("{} and {last}", rest.join(", ")),
-    }
+    if quoted.is_empty() { "nothing".to_owned() } else { base::text::listed(quoted) }
 }
 
 #[cfg(test)]

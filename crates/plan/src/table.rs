@@ -8,7 +8,7 @@ use crate::environment::{self, USE_SET};
 use crate::escape::Escape;
 use crate::reference::{Field, default_of};
 use crate::secret::REDACTED;
-use crate::suggest::{did_you_mean, listed};
+use crate::suggest::{did_you_mean, quoted_list};
 use crate::tree::{Entry, Span, TableNode, Value};
 use crate::value::{FromValue, ValueError};
 
@@ -112,7 +112,6 @@ impl<'d> Table<'d> {
     }
 
     /// Like [`attached`](Table::attached), for one of a list of files.
-    #[doc(hidden, alias = "internal")]
     pub fn attached_element(&self, key: &str, index: usize) -> Option<Result<&'d str, &'d str>> {
         let content = self.document.attached.get(&format!("{}[{index}]", join(&self.path, key)))?;
         Some(content.as_deref().map_err(String::as_str))
@@ -178,7 +177,7 @@ impl<'d> Table<'d> {
     pub fn choice_needed<V: Clone>(&self, key: &str, options: &[(&str, V)]) -> Option<V> {
         let value = self.choice(key, options);
         if self.entry(key).is_none() {
-            self.report_missing(key, &format!("one of {}", listed(options.iter().map(|(name, _)| *name))));
+            self.report_missing(key, &format!("one of {}", quoted_list(options.iter().map(|(name, _)| *name))));
             self.document.give_up(&self.path);
         }
         value
@@ -313,7 +312,7 @@ impl<'d> Table<'d> {
             return Some(value.clone());
         }
         let names = || options.iter().map(|(option, _)| *option);
-        let help = did_you_mean(name, names()).unwrap_or_else(|| format!("known: {}", listed(names())));
+        let help = did_you_mean(name, names()).unwrap_or_else(|| format!("known: {}", quoted_list(names())));
         let path = join(&self.path, key);
         let message = format!("`{path}`: there is no `{name}`");
         self.report(Severity::Error, ErrorSubject::Value(path), span, message, help);

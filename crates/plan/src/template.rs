@@ -114,7 +114,6 @@ pub fn is_name(name: &str) -> bool {
 
 /// What `{{name}}` means. Released plans depend on both meanings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum DoubledBraces {
     /// The text `{name}`, as in scenarios, where every unknown name is an error.
     Escape,

@@ -34,10 +34,6 @@ macro_rules! bugs {
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum PlantedBug { $(#[doc = $about] $variant,)+ }
 
-        #[doc(hidden)]
-        #[allow(unused_imports)]
-        pub use PlantedBug as Planted; // The released name.
-
         impl PlantedBug {
             /// Every bug, in the order of [`BUGS`].
             pub const ALL: &[PlantedBug] = &[$(PlantedBug::$variant,)+];

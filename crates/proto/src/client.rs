@@ -5,8 +5,6 @@
 //! `fail` and `info`. [`ActorClient`] adapts the client actor of a reference protocol, so that the
 //! same code decides outcomes in simulation and on real connections.
 
-#[doc(hidden)]
-pub use crate::compat::client::*;
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -111,7 +109,6 @@ pub struct ConnectionEnd<'a> {
 
 /// One action that a client requests from the engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Effect {
     /// Write these bytes of [`Effects::bytes`] to a node, connecting first if necessary.
     Write {

@@ -17,8 +17,6 @@ pub mod replicas;
 
 use base::{NodeId, StableMap, Time};
 
-#[doc(hidden)]
-pub use crate::compat::consensus::*;
 use crate::protocol::Oracle;
 pub use replicas::LogReplica;
 

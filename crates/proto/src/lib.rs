@@ -34,7 +34,6 @@ mod bugs;
 mod byzantine;
 pub mod client;
 pub mod codec;
-mod compat;
 pub mod consensus;
 mod encoded_actor;
 pub mod kv;
@@ -56,8 +55,6 @@ pub use actor::{
 };
 pub use bugs::Bug;
 pub use byzantine::ByzantineNode;
-#[doc(hidden)]
-pub use compat::*;
 pub use encoded_actor::EncodedActor;
 pub use log_position::LogPosition;
 pub use out::{Barrier, DiskWrite, Out, Output};

@@ -56,7 +56,6 @@ pub enum DiskWrite {
 
 /// One effect that an actor requests from its runtime.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Output<M> {
     /// Deliver a message, not before `after` is durable.
     Send {

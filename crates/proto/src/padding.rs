@@ -33,7 +33,6 @@ static LETTERS: [u8; 256] = {
 
 /// What follows the number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Filler {
     /// A dot, then letters that depend on the number.
     Letters,
@@ -79,7 +78,6 @@ impl Filler {
 
 /// How the values of one run are padded. The default writes dots and knows no sizes to verify.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Padding {
     /// What follows the number.
     pub filler: Filler,
@@ -95,7 +93,6 @@ pub struct Padding {
 
 /// Why the bytes that a read returned are not a value that was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum BadValue {
     /// They begin like one, and are cut off or torn. The text says how, with the bytes.
     Corrupt(String),

@@ -6,8 +6,6 @@
 //! connection carries them both ways. The testbed's relays forward, delay and drop whole frames,
 //! and know nothing else about them.
 
-#[doc(hidden)]
-pub use crate::compat::wire::*;
 use base::{Bytes, ByzantineModes, NodeId};
 
 use crate::actor::DecodeError;
@@ -34,7 +32,6 @@ pub enum FrameKind {
 
 /// A frame of a built-in node: one of the [`FrameKind`]s, or one that controls Byzantine behaviour.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Frame {
     /// A frame of one of the [`FrameKind`]s.
     Usual(FrameKind, Bytes),

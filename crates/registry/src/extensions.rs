@@ -8,7 +8,7 @@ use runner::{Extension, TextKind};
 pub(crate) const EXPLORE: Extension = {
     let mut extension = Extension::new(SearchSpace::SECTION.path, |input| {
         let topology = input.system.map_or(Topology::new(input.nodes), |system| system.info().topology());
-        Box::new(SearchSpace::for_topology(&input.section, &topology))
+        Box::new(SearchSpace::from_plan(&input.section, &topology))
     });
     extension.sections = &SearchSpace::SECTIONS;
     extension

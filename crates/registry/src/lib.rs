@@ -94,7 +94,7 @@ static EXTENSIONS: &[Extension] = &[
 ];
 
 /// Everything that plans can name.
-pub static REGISTRY: Registry = Registry::from_lists(SYSTEMS, DRIVERS, BACKENDS, EXTENSIONS, plans::load);
+pub static REGISTRY: Registry = Registry::new(SYSTEMS, DRIVERS, BACKENDS, EXTENSIONS, plans::load);
 
 /// The reference protocol of this name.
 pub fn find_protocol(name: &str) -> Option<&'static ReferenceProtocol> {

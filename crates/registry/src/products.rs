@@ -12,7 +12,6 @@ pub const MAIN_PLAN: &str = "plan.toml";
 
 /// One product.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Product {
     /// The name of its folder, and of its main plan.
     pub name: &'static str,

@@ -20,7 +20,6 @@ const MAX_QUEUED_MESSAGES: usize = 1024;
 
 /// One message. The two ends agree on the kinds, from 1 to 255.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Message {
     /// What the payload is.
     pub kind: u8,
@@ -32,7 +31,6 @@ pub struct Message {
 
 /// Why no more messages will come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Disconnect {
     /// The stream ended, or contained an invalid frame.
     Closed,

@@ -32,7 +32,6 @@ static HAS_NEWER_OPTIONS: LazyLock<bool> = LazyLock::new(|| {
 
 /// A host, as `ssh` names it: an alias of the user's config, `user@host` or `ssh://user@host:port`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct SshHost {
     destination: String,
     /// Further arguments of `ssh`, such as `-F` and a file.

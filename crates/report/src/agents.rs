@@ -10,7 +10,6 @@ use crate::{checks, show};
 /// The load phase of a run, as its agents have measured it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct AgentsReport {
     /// In the order of the plan.
     pub agents: Vec<AgentResults>,
@@ -21,7 +20,6 @@ pub struct AgentsReport {
 /// The load of one agent or one region.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct LoadPart {
     /// The agent or the region.
     pub name: String,
@@ -36,7 +34,6 @@ pub struct LoadPart {
 /// One agent.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct AgentResults {
     /// Its name and its load.
     #[serde(flatten)]
@@ -60,7 +57,6 @@ pub struct AgentResults {
 /// How an agent was lost, and what is missing.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct AgentLoss {
     /// The time of its last report.
     pub at: f64,

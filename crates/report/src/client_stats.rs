@@ -10,7 +10,6 @@ use crate::review::MetricTable;
 /// The best that the figures could have been if the load generator had been punctual.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct BestCase {
     /// The percentiles of the latency were at least these.
     pub latency_us: LatencyUs,

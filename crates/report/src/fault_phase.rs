@@ -7,7 +7,6 @@ use crate::Micros;
 /// The operations that were due before, during or after a fault.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct FaultPhase {
     /// The fault's id.
     pub fault: u32,

@@ -30,7 +30,6 @@ mod tests;
 /// assert_eq!(finding.title(), "the test `api` failed");
 /// ```
 #[derive(Clone, Debug, PartialEq, Deserialize)]
-#[non_exhaustive]
 pub struct Finding {
     /// Its kind.
     pub kind: FindingKind,
@@ -230,7 +229,6 @@ impl Check {
 /// One line of a finding's evidence.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct EvidenceLine {
     /// Who wrote it.
     pub kind: EvidenceKind,
@@ -250,7 +248,6 @@ pub struct EvidenceLine {
 /// The origin of a line of evidence.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum EvidenceKind {
     /// A node's log.
     Log,

@@ -11,7 +11,6 @@ mod run;
 
 /// A `<testsuite>`.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct TestSuite {
     /// Its name.
     pub name: String,
@@ -29,7 +28,6 @@ pub struct TestSuite {
 
 /// A `<testcase>`.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct TestCase {
     /// Its name.
     pub name: String,
@@ -45,7 +43,6 @@ pub struct TestCase {
 
 /// How a test ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum TestStatus {
     /// It passed.
     Passed,

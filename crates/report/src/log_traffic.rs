@@ -8,7 +8,6 @@ use crate::{MetricTable, RunResults};
 /// The records of the load phase. Each list has one value for each window.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct LogTraffic {
     /// The acknowledged records a second.
     pub records_per_s: f64,
@@ -28,7 +27,6 @@ pub struct LogTraffic {
 
 impl RunResults {
     /// Adds the records of a load on logs, with their tables.
-    #[doc(hidden, alias = "internal")]
     pub fn add_log_traffic(&mut self, measured: &LogMeasurement, record_bytes: Option<u64>) {
         let column = |count: fn(&LogWindow) -> u64| Vec::from_iter(measured.windows.iter().map(count));
         let seconds = measured.window.as_secs_f64() * measured.windows.len() as f64;

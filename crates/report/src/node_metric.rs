@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 /// One entry of `metrics.series` over time.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct NodeMetric {
     /// Its selector.
     pub series: String,

@@ -7,7 +7,6 @@ use crate::Micros;
 /// Each list has one value for each window. A request counts in the window in which it was due.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct LoadOverTime {
     /// The length of a window. The first begins with the load phase.
     pub window_seconds: f64,
@@ -29,7 +28,6 @@ impl LoadOverTime {
 /// The requests of one step.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct StepOverTime {
     /// Its scenario and its name.
     pub name: String,
@@ -48,7 +46,6 @@ pub struct StepOverTime {
 /// The figure that an objective limits.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ObjectiveOverTime {
     /// As among the objectives.
     pub name: String,
@@ -65,7 +62,6 @@ pub struct ObjectiveOverTime {
 /// What an objective measures.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum ObjectiveUnit {
     /// A latency.
     #[default]

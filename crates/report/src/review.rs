@@ -8,7 +8,6 @@ use crate::results::Check;
 /// The content of [`Review::FILE`]. The analysis adds it to the results.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Review {
     /// Checks that count for the verdict.
     pub checks: Vec<Check>,
@@ -34,7 +33,6 @@ impl Review {
 /// One execution of a task of a batch job.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct TaskAttempt {
     /// The job.
     pub job: String,
@@ -57,7 +55,6 @@ pub struct TaskAttempt {
 /// A table of numbers, such as the throughput of each kind of file I/O.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct MetricTable {
     /// Its heading, in lower case.
     pub title: String,

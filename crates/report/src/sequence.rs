@@ -12,7 +12,6 @@ const MIN_TEXT_COLUMNS: usize = 30;
 /// Says where a request behind a finding is.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum BlamedRequest {
     /// The operation with this index in the history.
     Operation(u32),
@@ -23,7 +22,6 @@ pub enum BlamedRequest {
 /// Requests, the calls between services that served them, and faults.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct SequenceDiagram {
     /// The clients and the services, from left to right.
     pub lanes: Vec<String>,
@@ -36,7 +34,6 @@ pub struct SequenceDiagram {
 /// An arrow, or a remark across all lanes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct SequenceRow {
     /// What it shows.
     pub kind: SequenceRowKind,
@@ -63,7 +60,6 @@ base::named_enum! {
     /// What a [`SequenceRow`] shows.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(rename_all = "kebab-case")]
-    #[non_exhaustive]
     pub enum SequenceRowKind {
         /// A request or a call. Its text ends with the reply, unless that has a row of its own.
         Call => "call",

@@ -9,7 +9,6 @@ use crate::show;
 /// The operations of the load phase that one server answered, or failed to answer.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ServerResults {
     /// The node's name, with its address for an attached system.
     pub name: String,

@@ -13,7 +13,6 @@ const MAX_CHARACTERS: usize = 240;
 
 /// What the occurrences of one failure have in common.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Signature {
     /// Made from the kind and the fields that tell bugs apart. It is compared, and never searched.
     pub text: String,
@@ -87,7 +86,6 @@ pub fn message_signature(message: &str) -> String {
 
 /// Signatures that are one bug.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct SignatureGroup<'a> {
     /// The most frequent comes first.
     pub signatures: Vec<&'a str>,

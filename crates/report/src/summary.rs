@@ -12,7 +12,6 @@ const MAX_QUOTED_BYTES: usize = 300;
 /// A failure in a few sentences, in which backticks enclose the user's names. It quotes no log.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct FindingSummary {
     /// The requests, and what was wrong with their answers.
     pub symptom: String,

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 /// One test, over all runs of its command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct TestResult {
     /// The name of its command in the plan.
     pub command: String,

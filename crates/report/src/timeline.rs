@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 /// All that happened in a run, in order of time. Of a long run it has the rows nearest to the
 /// failures, and a sample of the others.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Timeline {
     /// Sorted by their start.
     pub rows: Vec<TimelineRow>,
@@ -20,7 +19,6 @@ pub struct Timeline {
 base::named_enum! {
     /// What a row of the timeline is about.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-    #[non_exhaustive]
     pub enum RowKind {
         /// A request of a client or an operator.
         #[default]
@@ -42,7 +40,6 @@ base::named_enum! {
 
 /// One event of a [`Timeline`].
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct TimelineRow {
     /// Its start and its end, in seconds of the run.
     pub span: (f64, f64),
@@ -73,7 +70,6 @@ impl TimelineRow {
 /// from each with other seeds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct FailureCause {
     /// Each moment with its failed continuations and all its continuations, in order of time.
     pub samples: Vec<(f64, u32, u32)>,

@@ -13,8 +13,6 @@ use workload::scenario::Sessions;
 use workload::{Profile, Shape, Spacing};
 
 pub use self::visits::{RefusedStep, VisitLoad};
-#[doc(hidden)]
-pub use crate::compat::capacity_aliases::*;
 use crate::{PlanText, RunError, RunPlan, RunSeries};
 
 /// The first rate, if the plan has no constant rate.
@@ -98,7 +96,6 @@ impl CapacityPlan {
     }
 
     /// How long a visit pauses, if the warm-up or the load had to be lengthened to that.
-    #[doc(hidden, alias = "internal")]
     pub fn longer_visit(&self) -> Option<Duration> {
         self.longer_visit
     }
@@ -133,13 +130,11 @@ impl CapacityPlan {
     }
 
     /// Lets the users, the warm-up and the lengths of the runs follow from a recorded visit.
-    #[doc(hidden, alias = "internal")]
     pub fn follow(&mut self, visit: VisitLoad) {
         self.visit = Some(visit);
     }
 
     /// The step of a recorded visit that the application has begun to refuse, although it answers in time.
-    #[doc(hidden, alias = "internal")]
     pub fn refused_step(&self, results: &RunResults) -> Option<RefusedStep> {
         RefusedStep::find(results, &self.objectives).filter(|_| self.visit.is_some())
     }

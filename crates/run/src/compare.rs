@@ -7,8 +7,6 @@ use std::path::Path;
 use plan::{Document, EffectivePlan};
 use report::RunResults;
 
-#[doc(hidden)]
-pub use crate::compat::compare_aliases::*;
 use crate::{PlanSource, PlanText, RunError, RunPlan, RunSeries};
 
 /// Refuses plans that cannot run here, and plans in virtual time: computing takes no time there, so
@@ -64,7 +62,6 @@ pub fn run_rounds(
 
 /// Earlier runs of a plan, from `assize run --times` or a comparison.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct BaselineRuns {
     /// In order of time.
     pub runs: Vec<RunResults>,
@@ -93,15 +90,7 @@ impl BaselineRuns {
     ///
     /// # Errors
     /// If there are no such runs, or they come from several builds.
-    pub fn read(folder: &Path, effective_plan: &str) -> Result<BaselineRuns, RunError> {
-        BaselineRuns::read_matching(folder, &Document::parse("plan.toml", effective_plan)?.effective_plan())
-    }
-
-    /// Like [`read`](Self::read), for the settings of a plan that has been read.
-    ///
-    /// # Errors
-    /// As [`read`](Self::read).
-    pub fn read_matching(folder: &Path, settings: &EffectivePlan) -> Result<BaselineRuns, RunError> {
+    pub fn read(folder: &Path, settings: &EffectivePlan) -> Result<BaselineRuns, RunError> {
         let all = results_in(folder)?;
         let current = settings.values();
         let (mut runs, mut builds, mut mismatches) = (Vec::new(), BTreeSet::new(), Vec::new());
@@ -222,8 +211,7 @@ mod tests {
     fn runs_of_this_plan_are_found_among_others() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path();
-        let read =
-            |plan: &RunPlan| BaselineRuns::read_matching(path, &plan.settings).map_err(|error| error.to_string());
+        let read = |plan: &RunPlan| BaselineRuns::read(path, &plan.settings).map_err(|error| error.to_string());
         assert!(read(&plan(&[])).is_err_and(|error| error.contains("no finished run")));
         save_run(path, "1", &plan(&[("phases.load", "5s")]), "Z80");
         save_run(path, "2", &plan(&[("seed", "9")]), "Z80");
@@ -236,6 +224,6 @@ mod tests {
             "{:?}",
             baseline.notes
         );
-        assert_eq!(BaselineRuns::read(&path.join("2"), &plan(&[]).effective).expect("a run folder").runs.len(), 1);
+        assert_eq!(BaselineRuns::read(&path.join("2"), &plan(&[]).settings).expect("a run folder").runs.len(), 1);
     }
 }

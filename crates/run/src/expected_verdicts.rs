@@ -17,7 +17,6 @@ const CORRECTIONS: &str = include_str!("../../../corpus/corrections.tsv");
 
 /// A history, how to check it, and its expected verdict.
 #[derive(Clone)]
-#[non_exhaustive]
 pub struct ExpectedVerdict {
     /// The history's file, as the table names it.
     pub file: String,
@@ -32,7 +31,6 @@ pub struct ExpectedVerdict {
 
 /// How a result compares with the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Agreement {
     /// It is the expected verdict.
     Agrees,
@@ -53,7 +51,8 @@ pub enum Agreement {
 pub fn read_table(table_file: &Path, corrections: Option<&Path>) -> Result<Vec<ExpectedVerdict>, String> {
     let rows = read_columns(table_file, ["file", "workload", "model", "options", "verdict"])?;
     let columns = ["file", "workload", "model", "verdict", "reason"];
-    let corrections = corrections.map_or_else(|| table(CORRECTIONS, columns), |file| read_columns(file, columns))?;
+    let corrections =
+        corrections.map_or_else(|| parse_columns(CORRECTIONS, columns), |file| read_columns(file, columns))?;
     let row = |[file, workload, model, options, verdict]: [String; 5]| {
         let correction = corrections
             .iter()
@@ -67,11 +66,11 @@ pub fn read_table(table_file: &Path, corrections: Option<&Path>) -> Result<Vec<E
 
 fn read_columns(file: &Path, columns: [&str; 5]) -> Result<Vec<[String; 5]>, String> {
     let text = base::text::read(file).map_err(|error| base::io_error::explain(&error));
-    text.and_then(|text| table(&text, columns)).map_err(|message| format!("{}: {message}", file.display()))
+    text.and_then(|text| parse_columns(&text, columns)).map_err(|message| format!("{}: {message}", file.display()))
 }
 
 /// Extracts the named columns from each line. The column `verdict` must hold a valid verdict.
-fn table<const N: usize>(text: &str, columns: [&str; N]) -> Result<Vec<[String; N]>, String> {
+pub fn parse_columns<const N: usize>(text: &str, columns: [&str; N]) -> Result<Vec<[String; N]>, String> {
     let mut lines = text.lines();
     let header: Vec<&str> = lines.next().unwrap_or("").split('\t').map(str::trim).collect();
     let mut indices = [0; N];

@@ -1,24 +1,22 @@
 //! Runs plans with the systems, drivers and backends that are built in.
 //!
 //! - [`read_plan`] and [`execute`]: one run, from a plan file to its results.
-//! - [`search`]: many runs in virtual time, and the smallest that fails.
+//! - [`search`]: runs many seeds in virtual time, and finds the smallest run that fails.
 //! - [`shrink`]: the search for a smaller plan that still fails.
 //! - [`compare`]: the rounds of a comparison, and the runs of an earlier build as a baseline.
 //! - [`capacity`]: the highest rate that a system sustains.
 //! - [`expected_verdicts`]: a table of histories, checked against their expected verdicts.
 //!
-//! The crate `runner` does the work, and takes any registry.
+//! The crate `runner` does the work. This crate passes it the built-in registry.
 
 pub mod capacity;
 pub mod compare;
-mod compat;
 pub mod expected_verdicts;
+pub mod over;
 pub mod search;
 mod series;
 pub mod shrink;
 
-#[doc(hidden)]
-pub use compat::*;
 pub use registry::REGISTRY;
 pub use runner::{Event, Folder, PlanSource, RunPlan, RunRequest, Stop, Tick, record, tick_event};
 pub use series::{PlanText, RunSeries};

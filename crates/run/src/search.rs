@@ -20,7 +20,6 @@ use crate::{Event, Folder, REGISTRY, RunError, Stop};
 
 /// The plan to search, and where its runs go.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct VirtualSearch<'a> {
     /// The plan, as `assize run` takes it: a file, or the name of a built-in one.
     pub plan: &'a str,
@@ -36,7 +35,6 @@ pub struct VirtualSearch<'a> {
 
 /// One analyzed run of a search.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct FinishedRun {
     /// Its seed.
     pub seed: u64,
@@ -171,7 +169,6 @@ impl<'a> VirtualSearch<'a> {
 
 /// What a child `assize run` has reported.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct ChildRun {
     /// Its run folder, if it has started.
     pub folder: Option<PathBuf>,
@@ -191,24 +188,11 @@ pub fn run_in_child(
     runs: &Path,
     must_stop: &mut dyn FnMut() -> Option<StopReason>,
 ) -> Result<ChildRun, RunError> {
-    run_in_child_with(&[], plan, options, runs, must_stop)
+    follow_child(&[], plan, options, runs, must_stop, &mut |_| {})
 }
 
-/// As [`run_in_child`], with further environment variables.
-///
-/// # Errors
-/// If the process cannot be started.
-pub fn run_in_child_with(
-    variables: &[(String, String)],
-    plan: &OsStr,
-    options: &[String],
-    runs: &Path,
-    must_stop: &mut dyn FnMut() -> Option<StopReason>,
-) -> Result<ChildRun, RunError> {
-    follow_child(variables, plan, options, runs, must_stop, &mut |_| {})
-}
-
-/// As [`run_in_child_with`]. `on_event` gets the run's events while it goes on.
+/// As [`run_in_child`], with further environment variables. `on_event` gets the run's events while
+/// it goes on.
 ///
 /// # Errors
 /// If the process cannot be started.

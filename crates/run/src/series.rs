@@ -54,7 +54,6 @@ impl<'a> RunSeries<'a> {
     }
 
     /// Runs a plan with the seed of the run at this index.
-    #[doc(hidden, alias = "internal")]
     pub fn run(self, plan: &PlanText, nth: u64) -> Result<RunResults, RunError> {
         let plan = plan.read(self.first_seed.wrapping_add(nth))?;
         crate::execute(RunRequest::new(plan, self.runs, self.stop), &mut |_| {})

@@ -18,8 +18,8 @@ use proto::{
 use crate::choices::Stream;
 use crate::core::{DeferredOutput, SendOutcome, SimCore};
 use crate::event::{Event, ParticipantId};
+use crate::in_flight::InFlight;
 use crate::panics::{PANIC, catch, install_hook};
-use crate::slab::Slab;
 use crate::trace::Transcript;
 use crate::trigger::ObservedStep;
 
@@ -73,7 +73,7 @@ impl fmt::Display for InputSummary {
     }
 }
 
-/// A type-erased [`Actors`]. A `slot` is the index of a message in the message slab.
+/// A type-erased [`Actors`]. A `slot` is the index of a message in [`InFlight`].
 pub(crate) trait DynActors: Any {
     /// Boots a server from its recovered disk state.
     fn boot(&mut self, core: &mut SimCore, who: ParticipantId, disk: RecoveredState);
@@ -122,7 +122,7 @@ pub(crate) struct Actors<P: Protocol> {
     clients: Vec<ActorSlot<P::Client>>,
     /// The output buffer that all actors share.
     out: Out<P::Message>,
-    messages: Slab<P::Message>,
+    messages: InFlight<P::Message>,
     oracles: Vec<Box<dyn Oracle<P::Server>>>,
 }
 
@@ -192,7 +192,7 @@ impl<A: Actor> ActorSlot<A> {
     fn step_tampered(
         &mut self,
         out: &mut Out<A::Message>,
-        messages: &mut Slab<A::Message>,
+        messages: &mut InFlight<A::Message>,
         core: &mut SimCore,
         who: ParticipantId,
         input: Input<A::Message>,
@@ -220,7 +220,7 @@ impl<P: Protocol> Actors<P> {
         let oracles = protocol.oracles();
         let servers = (0..servers).map(|_| ActorSlot::empty()).collect();
         let protocol = Arc::new(protocol);
-        Actors { protocol, servers, clients: Vec::new(), out: Out::new(), messages: Slab::new(), oracles }
+        Actors { protocol, servers, clients: Vec::new(), out: Out::new(), messages: InFlight::new(), oracles }
     }
 
     pub(crate) fn server(&self, node: NodeId) -> Option<&P::Server> {
@@ -376,7 +376,7 @@ impl<P: Protocol> DynActors for Actors<P> {
     fn deliver(&mut self, core: &mut SimCore, from: ParticipantId, to: ParticipantId, slot: u32, more_inputs: bool) {
         let kind = if core.is_observed() { core.links.kind_ids.number(self.kind(slot)) as u32 | MESSAGE } else { BOOT };
         let tampered = &mut core.tampered.in_flight;
-        let is_tampered = !tampered.is_empty() && tampered.remove(&self.messages.number(slot));
+        let is_tampered = !tampered.is_empty() && tampered.remove(&self.messages.id(slot));
         let message = self.messages.remove(slot);
         if core.options.hash_messages {
             core.trace.word(Fingerprint::of(&message));
@@ -442,7 +442,7 @@ impl<P: Protocol> DynActors for Actors<P> {
     }
 
     fn message_id(&self, slot: u32) -> u64 {
-        self.messages.number(slot)
+        self.messages.id(slot)
     }
 
     fn kind(&self, slot: u32) -> &'static str {
@@ -504,11 +504,16 @@ impl<P: Protocol> DynActors for Actors<P> {
 
 /// Performs a step's outputs in order. Returns the number of writes.
 #[inline]
-fn flush<M: Message>(out: &mut Out<M>, messages: &mut Slab<M>, core: &mut SimCore, who: ParticipantId) -> u32 {
+fn flush<M: Message>(out: &mut Out<M>, messages: &mut InFlight<M>, core: &mut SimCore, who: ParticipantId) -> u32 {
     if out.is_empty() { 0 } else { perform_all(out, messages, core, who) }
 }
 
-fn perform_all<M: Message>(out: &mut Out<M>, messages: &mut Slab<M>, core: &mut SimCore, who: ParticipantId) -> u32 {
+fn perform_all<M: Message>(
+    out: &mut Out<M>,
+    messages: &mut InFlight<M>,
+    core: &mut SimCore,
+    who: ParticipantId,
+) -> u32 {
     let mut writes = 0;
     for output in out.drain() {
         match output {
@@ -542,7 +547,6 @@ fn perform_all<M: Message>(out: &mut Out<M>, messages: &mut Slab<M>, core: &mut 
             Output::Label(text) => trace_line(core, who, &text),
             Output::Mark(mark) => core.trace.mark(mark, core.now),
             Output::Halt(reason) => core.halt(who, reason),
-            _ => debug_assert!(false, "the simulator does not support an output of this step"),
         }
     }
     if writes > 0 {
@@ -553,7 +557,7 @@ fn perform_all<M: Message>(out: &mut Out<M>, messages: &mut Slab<M>, core: &mut 
 
 #[inline]
 fn send<M: Message>(
-    messages: &mut Slab<M>,
+    messages: &mut InFlight<M>,
     core: &mut SimCore,
     from: ParticipantId,
     to: Address,

@@ -27,8 +27,6 @@ mod steps;
 mod swarm;
 mod validate;
 
-#[doc(hidden)]
-pub use crate::compat::explore::*;
 pub use case::{Case, Faults, Fork, Scope};
 pub use diagram::diagram;
 pub use guide::{Guide, Job, JobResult};

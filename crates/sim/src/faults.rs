@@ -176,11 +176,11 @@ pub(crate) struct FaultScheduler {
     pub(crate) holds: Vec<(ParticipantId, String)>,
     /// The held-back messages.
     pub(crate) held: Vec<Event>,
-    /// The state of [`TriggerEffect::STALE_MESSAGES`].
+    /// The state of [`TriggerEffect::StaleMessages`].
     pub(crate) stale_server: StaleServerPlan,
     /// The links on which messages in flight are lost too.
     pub(crate) severed: Pairs,
-    /// The last partition by [`TriggerEffect::REPARTITION`] or [`TriggerEffect::SPLIT_BRAIN`].
+    /// The last partition by [`TriggerEffect::Repartition`] or [`TriggerEffect::SplitBrain`].
     pub(crate) partition: TriggeredPartition,
     /// A server whose remaining messages at this instant are dropped.
     pub(crate) crashing_sender: Option<(ParticipantId, Time)>,

@@ -24,7 +24,6 @@
 mod actors;
 mod byzantine;
 mod choices;
-mod compat;
 mod condense;
 mod core;
 mod disk;
@@ -33,6 +32,7 @@ pub mod exhaust;
 pub mod explore;
 mod faults;
 mod generator;
+mod in_flight;
 mod network;
 mod operations;
 mod panics;
@@ -40,7 +40,6 @@ mod per_link;
 mod queue;
 pub mod script;
 mod sim_fault;
-mod slab;
 mod steps;
 mod trace;
 mod trigger;
@@ -50,8 +49,6 @@ mod world;
 mod tests;
 
 pub use choices::Recording;
-#[doc(hidden)]
-pub use compat::*;
 pub use condense::{MAX_CONDENSED_LINES, condense};
 pub use core::{Clock, Clocks, Options, Violation};
 pub use disk::{CrashRetention, Disk};

@@ -43,8 +43,6 @@
 //!
 //! `leader` may stand for the current leader. A wrong command prints `error: ...`.
 
-#[doc(hidden)]
-pub use crate::compat::script::*;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::time::Duration;

@@ -72,8 +72,9 @@ pub enum SimFault {
     FillDisk(u16),
     /// A full disk is freed. A server that halted because of it restarts.
     FreeDisk(u16),
-    /// Corrupts the durable record or blob at this index, modulo their number: see
-    /// [`World::is_disk_corrupt`].
+    /// Corrupts the durable record or blob at this index, modulo their number. The server then fails
+    /// its checksums and cannot boot. Only a new disk helps ([`SimFault::Replace`]), if the protocol
+    /// tolerates that ([`proto::FaultTolerance`]).
     Rot(u16, u32),
     /// A server crashes, and its disk is erased.
     Wipe(u16),
@@ -292,13 +293,6 @@ impl World {
         self.core.queue.push(self.core.now, Event::Deliver { from, to, slot: copy });
         self.core.count_sent(from, to);
         self.log_line(format!("an old message of {} to {} comes again", self.core.name(from), self.core.name(to)));
-    }
-
-    /// Whether some of a server's durable data is corrupt. It then fails its checksums and cannot
-    /// boot. Only a new disk helps ([`SimFault::Replace`]), if the protocol tolerates that
-    /// ([`proto::FaultTolerance`]).
-    pub fn is_disk_corrupt(&self, node: NodeId) -> bool {
-        self.core.participants[node.index()].disk.is_corrupt()
     }
 }
 

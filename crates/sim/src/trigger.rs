@@ -57,20 +57,24 @@ pub enum TriggerEvent {
     WroteMore,
     /// The server's writes are durable, but it has not been notified yet.
     Synced,
-    /// The released name of [`Self::STATE_CHANGED`].
-    Turned,
+    /// The server's abstract state ([`proto::Actor::features`]) changed.
+    #[serde(rename = "turned")]
+    StateChanged,
     /// The server's role or epoch changed.
     Epoch,
-    /// The released name of [`Self::ELECTED`].
-    Alone,
+    /// The server took a role that no other has in this or a later epoch, such as a new leader.
+    #[serde(rename = "alone")]
+    Elected,
     /// A timer of the server is about to fire.
     Timer,
     /// The server handled an input. The signature is the state transition.
     Step,
-    /// The released name of [`Self::RECEIVED`].
-    Heard,
-    /// The released name of [`Self::SENT`].
-    Said,
+    /// The server received an input. The signature is the kind of input.
+    #[serde(rename = "heard")]
+    Received,
+    /// The server sends a message to another server. The signature is the kind of message.
+    #[serde(rename = "said")]
+    Sent,
 }
 
 /// The fault that a trigger injects.
@@ -81,81 +85,57 @@ pub enum TriggerEffect {
     Crash,
     /// The server crashes, and only a prefix of its unsynced writes survives.
     CrashBetween,
-    /// The released name of [`Self::CRASH_MID_SEND`].
-    Choke,
+    /// The server crashes mid-send. That message and the later ones of the same step are lost.
+    #[serde(rename = "choke")]
+    CrashMidSend,
     /// The server's disk becomes slow.
     SlowDisk,
     /// The server is paused.
     Pause,
     /// The server is isolated, in both directions or one.
     Isolate,
-    /// The released name of [`Self::CUT_ONE_LINK`].
-    Part,
-    /// The released name of [`Self::REPARTITION`].
-    Regroup,
-    /// The released name of [`Self::SPLIT_BRAIN`].
-    Schism,
-    /// The released name of [`Self::MUTE_AND_DELAY`].
-    Deafen,
-    /// The released name of [`Self::SPEED_UP_OTHERS`].
-    Outrun,
-    /// The released name of [`Self::STALE_MESSAGES`].
-    Usurp,
+    /// The server is partitioned from one other server.
+    #[serde(rename = "part")]
+    CutOneLink,
+    /// The servers are partitioned into two groups. The previous such partition is healed.
+    #[serde(rename = "regroup")]
+    Repartition,
+    /// Split brain. The server is isolated. When this effect next hits another server, the cluster
+    /// is split between the two, each with some of the others. Messages in flight between the sides
+    /// are lost.
+    #[serde(rename = "schism")]
+    SplitBrain,
+    /// The server's outgoing messages are lost, and its incoming ones are delayed.
+    #[serde(rename = "deafen")]
+    MuteAndDelay,
+    /// The clocks of all other servers run fast.
+    #[serde(rename = "outrun")]
+    SpeedUpOthers,
+    /// The server's incoming messages are increasingly delayed. Then its outgoing messages are lost
+    /// and all other clocks run fast, so it receives stale messages while the others move on.
+    #[serde(rename = "usurp")]
+    StaleMessages,
     /// Another server crashes.
     CrashOther,
     /// All servers crash, as when the power of a building fails.
     CrashAll,
-    /// The released name of [`Self::ALIGN_TIMERS`].
-    Tie,
+    /// The server's timer fires late, at the same instant as another server's.
+    #[serde(rename = "tie")]
+    AlignTimers,
     /// An old message is redelivered to the server.
     Replay,
-    /// The released name of [`Self::REPLAY_BURST`].
-    Echo,
-    /// The released name of [`Self::CLIENT_REQUEST`].
-    Ask,
+    /// A burst of old messages is redelivered to the server.
+    #[serde(rename = "echo")]
+    ReplayBurst,
+    /// An idle client sends the server an operation now.
+    #[serde(rename = "ask")]
+    ClientRequest,
     /// An idle admin client sends the server an admin operation now.
     Administer,
     /// The server's messages of one kind are held back.
     Hold,
     /// All held-back messages are delivered.
     Release,
-}
-
-impl TriggerEvent {
-    /// The server's abstract state ([`proto::Actor::features`]) changed.
-    pub const STATE_CHANGED: Self = Self::Turned;
-    /// The server took a role that no other has in this or a later epoch, such as a new leader.
-    pub const ELECTED: Self = Self::Alone;
-    /// The server received an input. The signature is the kind of input.
-    pub const RECEIVED: Self = Self::Heard;
-    /// The server sends a message to another server. The signature is the kind of message.
-    pub const SENT: Self = Self::Said;
-}
-
-impl TriggerEffect {
-    /// The server crashes mid-send. That message and the later ones of the same step are lost.
-    pub const CRASH_MID_SEND: Self = Self::Choke;
-    /// The server is partitioned from one other server.
-    pub const CUT_ONE_LINK: Self = Self::Part;
-    /// The servers are partitioned into two groups. The previous such partition is healed.
-    pub const REPARTITION: Self = Self::Regroup;
-    /// Split brain. The server is isolated. When this effect next hits another server, the cluster
-    /// is split between the two, each with some of the others. Messages in flight between the sides
-    /// are lost.
-    pub const SPLIT_BRAIN: Self = Self::Schism;
-    /// The server's outgoing messages are lost, and its incoming ones are delayed.
-    pub const MUTE_AND_DELAY: Self = Self::Deafen;
-    /// The clocks of all other servers run fast.
-    pub const SPEED_UP_OTHERS: Self = Self::Outrun;
-    /// The server's incoming messages are increasingly delayed. Then its outgoing messages are lost
-    /// and all other clocks run fast, so it receives stale messages while the others move on.
-    pub const STALE_MESSAGES: Self = Self::Usurp;
-    /// The server's timer fires late, at the same instant as another server's.
-    pub const ALIGN_TIMERS: Self = Self::Tie;
-    /// A burst of old messages is redelivered to the server.
-    pub const REPLAY_BURST: Self = Self::Echo;
-    /// An idle client sends the server an operation now.
-    pub const CLIENT_REQUEST: Self = Self::Ask;
 }
 
 /// How many old messages are replayed at once.
@@ -243,7 +223,7 @@ impl SimCore {
             return;
         }
         self.on_event(who, TriggerEvent::Step, edge);
-        self.on_event(who, TriggerEvent::RECEIVED, u64::from(step.input));
+        self.on_event(who, TriggerEvent::Received, u64::from(step.input));
         if step.writes > 0 {
             self.on_event(who, TriggerEvent::Wrote, u64::from(step.input));
         }
@@ -251,7 +231,7 @@ impl SimCore {
             self.on_event(who, TriggerEvent::WroteMore, u64::from(step.input));
         }
         if state_changed {
-            self.on_event(who, TriggerEvent::STATE_CHANGED, mix(before, step.features));
+            self.on_event(who, TriggerEvent::StateChanged, mix(before, step.features));
         }
     }
 
@@ -270,7 +250,7 @@ impl SimCore {
             str_eq(other.last_observed.standing.0, role) && other.last_observed.standing.1 >= epoch
         };
         if !same_role && self.participants[..self.servers].iter().filter(holds_role).count() == 1 {
-            self.on_event(who, TriggerEvent::ELECTED, hash_str(role));
+            self.on_event(who, TriggerEvent::Elected, hash_str(role));
         }
     }
 
@@ -290,10 +270,10 @@ impl SimCore {
     /// leaves.
     #[inline]
     pub(crate) fn on_send(&mut self, from: ParticipantId, to: ParticipantId, kind: &'static str) -> bool {
-        let has_send_trigger = self.faults.triggers.iter().any(|trigger| trigger.when == TriggerEvent::SENT);
+        let has_send_trigger = self.faults.triggers.iter().any(|trigger| trigger.when == TriggerEvent::Sent);
         if has_send_trigger && from.index().max(to.index()) < self.servers {
             let signature = self.links.kind_ids.number(kind);
-            self.on_event(from, TriggerEvent::SENT, signature);
+            self.on_event(from, TriggerEvent::Sent, signature);
         }
         self.faults.crashing_sender == Some((from, self.now))
     }
@@ -302,7 +282,7 @@ impl SimCore {
     fn on_event(&mut self, who: ParticipantId, when: TriggerEvent, signature: u64) {
         for index in 0..self.faults.triggers.len() {
             if let Some(mut after) = self.try_fire(index, when, signature) {
-                if when == TriggerEvent::SENT && self.faults.triggers[index].what == TriggerEffect::CRASH_MID_SEND {
+                if when == TriggerEvent::Sent && self.faults.triggers[index].what == TriggerEffect::CrashMidSend {
                     (self.faults.crashing_sender, after) = (Some((who, self.now)), Duration::ZERO);
                 }
                 // One nanosecond later, so that a fault script reproduces the same order of events.
@@ -361,9 +341,9 @@ impl World {
             return;
         }
         match what {
-            TriggerEffect::STALE_MESSAGES => return self.feed_stale_messages(who.0, lasts),
-            TriggerEffect::REPARTITION => return self.repartition(who.0, lasts),
-            TriggerEffect::SPLIT_BRAIN => return self.split_leaders(who.0, lasts),
+            TriggerEffect::StaleMessages => return self.feed_stale_messages(who.0, lasts),
+            TriggerEffect::Repartition => return self.repartition(who.0, lasts),
+            TriggerEffect::SplitBrain => return self.split_leaders(who.0, lasts),
             _ => {}
         }
         for (fault, heal) in self.expand_effect(who, what) {
@@ -374,7 +354,7 @@ impl World {
         }
     }
 
-    /// Implements [`TriggerEffect::STALE_MESSAGES`]. The delay grows in small steps, because a gap would
+    /// Implements [`TriggerEffect::StaleMessages`]. The delay grows in small steps, because a gap would
     /// alert the server. Only one server is affected at a time: a new one replaces the previous one
     /// if the links of that one are not cut yet.
     fn feed_stale_messages(&mut self, node: u16, (min, max): (Duration, Duration)) {
@@ -416,8 +396,8 @@ impl World {
         use TriggerEffect::*;
         let node = who.0;
         match what {
-            Crash | CrashBetween | TriggerEffect::CRASH_MID_SEND if !self.may_crash(NodeId(node)) => Vec::new(),
-            Crash | TriggerEffect::CRASH_MID_SEND => vec![crash_and_restart(node)],
+            Crash | CrashBetween | CrashMidSend if !self.may_crash(NodeId(node)) => Vec::new(),
+            Crash | CrashMidSend => vec![crash_and_restart(node)],
             SlowDisk => vec![(SimFault::SlowDisk(node, DISK_SLOWDOWN), Some(SimFault::SlowDisk(node, 1)))],
             CrashBetween => {
                 let unsynced = self.core.participants[who.index()].disk.unsynced() as u32;
@@ -426,14 +406,14 @@ impl World {
             }
             Pause => vec![(SimFault::Pause(node), Some(SimFault::Resume(node)))],
             Isolate => vec![cut_and_mend(self.random_links_of(NodeId(node)))],
-            TriggerEffect::CUT_ONE_LINK => {
+            CutOneLink => {
                 let other = self.other_than(NodeId(node));
                 vec![cut_and_mend(vec![(node, other.0), (other.0, node)])]
             }
-            TriggerEffect::MUTE_AND_DELAY => self.mute_and_delay(node),
-            TriggerEffect::SPEED_UP_OTHERS => self.speed_up_others(node),
+            MuteAndDelay => self.mute_and_delay(node),
+            SpeedUpOthers => self.speed_up_others(node),
             // These have state: see the caller.
-            TriggerEffect::STALE_MESSAGES | TriggerEffect::REPARTITION | TriggerEffect::SPLIT_BRAIN => Vec::new(),
+            StaleMessages | Repartition | SplitBrain => Vec::new(),
             CrashOther => {
                 let others = NodeId::all(self.core.servers).filter(|other| other.0 != node && self.may_crash(*other));
                 let others: Vec<NodeId> = others.collect();
@@ -444,14 +424,14 @@ impl World {
                 let up = NodeId::all(self.core.servers).filter(|node| self.is_up(*node));
                 up.map(|node| crash_and_restart(node.0)).collect()
             }
-            TriggerEffect::CLIENT_REQUEST => vec![(SimFault::Ask(node), None)],
+            ClientRequest => vec![(SimFault::Ask(node), None)],
             Administer => vec![(SimFault::Administer(node), None)],
-            TriggerEffect::ALIGN_TIMERS => Vec::new(), // applied before the timer fires
+            AlignTimers => Vec::new(), // applied before the timer fires
             Replay => {
                 let index = self.core.choices.choose(Stream::FAULTS, 1 << 16);
                 vec![(SimFault::Replay(self.core.links.replay_index_for(who, index)), None)]
             }
-            TriggerEffect::REPLAY_BURST => {
+            ReplayBurst => {
                 let first = self.core.choices.choose(Stream::FAULTS, 1 << 16);
                 let index = |position| self.core.links.replay_index_for(who, first + BURST_LENGTH * position);
                 (0..BURST_LENGTH).map(index).map(|index| (SimFault::Replay(index), None)).collect()

@@ -1,14 +1,15 @@
-//! The state of an application, as its databases hold it: which rows have changed, and how to go
-//! back. The caller brings sockets and clocks, as a [`StoreNetwork`].
+//! Reads which rows of an application's databases have changed, and restores an earlier state. The
+//! caller provides sockets and clocks through a [`StoreNetwork`].
 //!
-//! - [`Stores`]: all stores of a run, with marks, changes and the undo.
-//! - `discovery`: the list of products, and which of them listens at a port.
-//! - `logins`: guesses users and passwords from the services' settings. Pure.
-//! - `store`: what a product implements. `postgres`, `mysql`, `sqlite` and `redis` do.
-//! - `sql`: marks and net changes on top of a journal of rows, for all SQL products.
+//! - [`Stores`]: all databases of a run. It marks a state, lists the changes since a mark, and
+//!   undoes them.
+//! - `discovery`: lists the supported products, and detects which of them listens on a port.
+//! - `logins`: guesses users and passwords from the settings of the services.
+//! - `store`: the trait that `postgres`, `mysql`, `sqlite` and `redis` implement.
+//! - `sql`: computes marks and net changes from a journal of rows, for all SQL products.
 
 mod discovery;
-mod hex;
+mod hex_text;
 mod logins;
 mod mysql;
 mod network;
@@ -20,6 +21,7 @@ mod store;
 mod stores;
 mod tables;
 
+pub use mysql::{packets as mysql_packets, public_key as mysql_public_key};
 pub use network::{ServiceDescription, StoreConnection, StoreFuture, StoreNetwork};
 pub use store::KeyChange;
 pub use stores::{Mark, Stores};

@@ -5,8 +5,8 @@ mod client;
 mod column;
 mod journal;
 mod mirror;
-mod packets;
-mod public_key;
+pub mod packets;
+pub mod public_key;
 mod table;
 mod triggers;
 

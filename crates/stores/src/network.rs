@@ -18,13 +18,11 @@ pub trait StoreNetwork: Send + Sync {
     fn connect<'a>(&'a self, service: &'a str, port: u16) -> StoreFuture<'a, Box<dyn StoreConnection>>;
 
     /// Lets the services run for a while, so that one can release its lock on a file.
-    #[doc(hidden, alias = "internal")]
     fn wait(&self, _span: Duration) -> StoreFuture<'_, ()> {
         Box::pin(async { Ok(()) })
     }
 
     /// Called before the first use of one of the `database_files`, and after each change of it or beside it.
-    #[doc(hidden, alias = "internal")]
     fn announce_change<'a>(&'a self, _file: &'a Path) -> StoreFuture<'a, ()> {
         Box::pin(async { Ok(()) })
     }
@@ -39,7 +37,6 @@ pub trait StoreConnection: Send + Sync {
 
 /// A running service, which may be a store or know the login of one.
 #[derive(Default, Clone)]
-#[non_exhaustive]
 pub struct ServiceDescription {
     /// Its name, as [`StoreNetwork::connect`] takes it.
     pub name: String,
@@ -53,7 +50,6 @@ pub struct ServiceDescription {
     /// the run's own.
     pub own_folder: Option<PathBuf>,
     /// Its SQLite databases, by their paths on this machine. They must be the run's own.
-    #[doc(hidden, alias = "internal")]
     pub database_files: Vec<PathBuf>,
 }
 

@@ -167,7 +167,7 @@ fn with_escaped_bytes(bytes: &[u8], prefix: &str) -> String {
         text += chunk.valid();
         for byte in chunk.invalid() {
             text += prefix;
-            text += &crate::hex::encode(&[*byte]);
+            text += &hex::encode([*byte]);
         }
     }
     text

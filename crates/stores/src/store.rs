@@ -62,8 +62,6 @@ pub(crate) trait Store: Send + Sync {
 
 /// A key that was set or deleted.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
-#[doc(hidden, alias = "internal")]
 pub struct KeyChange {
     /// Its name.
     pub key: String,

@@ -78,7 +78,6 @@ impl Stores {
     }
 
     /// The names of the services in which the server of a store was found.
-    #[doc(hidden, alias = "internal")]
     pub fn services(&self) -> &[String] {
         &self.services
     }
@@ -89,7 +88,6 @@ impl Stores {
     }
 
     /// The tables that cannot be journalled. [`Stores::problems`] says why.
-    #[doc(hidden, alias = "internal")]
     pub fn skipped_tables(&self) -> &[String] {
         &self.skipped_tables
     }
@@ -135,7 +133,6 @@ impl Stores {
     ///
     /// # Errors
     /// Its store does not answer, or the values do not fit the key.
-    #[doc(hidden, alias = "internal")]
     pub async fn find_row(&mut self, table: &str, key: &[String]) -> Result<Option<Row>, String> {
         Ok(self.locate(table, key).await?.map(|(_, _, row)| row))
     }
@@ -144,7 +141,6 @@ impl Stores {
     ///
     /// # Errors
     /// Those of [`Stores::find_row`], there is no such row or column, or a constraint refuses the value.
-    #[doc(hidden, alias = "internal")]
     pub async fn set_number(&mut self, table: &str, key: &[String], column: &str, value: i64) -> Result<(), String> {
         let found = self.locate(table, key).await?.filter(|(_, _, row)| row.get(column).is_some_and(Value::is_number));
         let (store, id, _) =
@@ -156,7 +152,6 @@ impl Stores {
     ///
     /// # Errors
     /// A store does not answer, or has outgrown a limit.
-    #[doc(hidden, alias = "internal")]
     pub async fn key_changes(&mut self, since: &Mark) -> Result<Vec<KeyChange>, String> {
         let mut changes = Vec::new();
         for (store, mark) in self.stores.iter_mut().zip(&since.0) {
@@ -171,7 +166,6 @@ impl Stores {
     ///
     /// # Errors
     /// Those of [`Stores::key_changes`].
-    #[doc(hidden, alias = "internal")]
     pub async fn count_lasting_keys(&mut self) -> Result<usize, String> {
         let mut count = 0;
         for keys in self.stores.iter_mut().filter_map(|store| store.as_keys()) {
@@ -185,7 +179,6 @@ impl Stores {
     ///
     /// # Errors
     /// Those of [`Stores::key_changes`].
-    #[doc(hidden, alias = "internal")]
     pub async fn restore_keys(&mut self, mark: &Mark) -> Result<(), String> {
         for (store, mark) in self.stores.iter_mut().zip(&mark.0) {
             if store.as_keys().is_some() {

@@ -9,14 +9,12 @@ use crate::network::StoreEndpoint;
 
 /// The keys of a table.
 #[derive(Default, Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Table {
     /// The columns of the primary key, if it has one.
     pub key: Vec<String>,
     /// For each column of a foreign key, the table to which it refers.
     pub references: BTreeMap<String, String>,
     /// The columns that have a unique index of their own, beside the primary key.
-    #[doc(hidden, alias = "internal")]
     pub unique: BTreeSet<String>,
 }
 
@@ -27,7 +25,6 @@ pub type Row = Map<String, Value>;
 /// The net change of one row. A row whose primary key has changed is one deletion and one insertion,
 /// and so is a changed row of a table without a primary key.
 #[derive(Default, Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct RowChange {
     /// A key of [`crate::Stores::tables`].
     pub table: String,

@@ -16,7 +16,6 @@ const STANDARD_PREFIXES: [&str; 8] =
 
 /// Why Go has ended or failed a test.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct GoCrash {
     /// Like `panic: send on closed channel`, or `data race between a.go:7 and a.go:9`.
     pub reason: String,

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 /// One `<testcase>`.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct JunitCase {
     /// With its class.
     pub name: String,
@@ -22,7 +21,6 @@ pub struct JunitCase {
 /// How a test has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum CaseOutcome {
     /// It ran without a failure.
     Passed,

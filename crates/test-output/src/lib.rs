@@ -1,4 +1,8 @@
-//! Parses what test runners report: [`junit`] files, and the [`summary`] and a [`go_crash`] in their output. Pure.
+//! Parses the results of test runners. This crate does no I/O.
+//!
+//! - [`junit`]: JUnit XML files.
+//! - [`summary`]: the passed and failed tests in a runner's output.
+//! - [`go_crash`]: a crash of a Go test in that output.
 
 #![forbid(unsafe_code)]
 

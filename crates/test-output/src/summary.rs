@@ -23,7 +23,6 @@ const MAX_FAILURES: usize = 100;
 
 /// What the test runners in one run of a command have reported.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct TestSummary {
     /// The last closing line; `None` if the output is of no known runner.
     pub closing_line: Option<String>,
@@ -53,7 +52,6 @@ pub struct TestSummary {
 
 /// A single test that has failed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct FailedCase {
     /// As the runner prints it.
     pub name: String,

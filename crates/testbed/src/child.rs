@@ -26,7 +26,6 @@ pub fn allow_waiting() {
 
 /// Why a child has to stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum StopReason {
     /// The user wants to stop. A second Ctrl-C ends the parent at once, and with it the child.
     Interrupted,

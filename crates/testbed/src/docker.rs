@@ -148,7 +148,7 @@ impl DockerProject {
         let name_filter = format!("--filter=reference={}", self.name_of("*"));
         let mut remove = |kind: &str, list: &[&str], options: &[&str]| match self.remove_all(kind, list, options) {
             Ok(0) => {}
-            Ok(count) => swept.done.push(format!("removed {count} {kind}{}", if count == 1 { "" } else { "s" })),
+            Ok(count) => swept.done.push(format!("removed {}", base::text::counted(count, kind))),
             Err(error) => swept.left.push(format!("the {kind}s of the Compose project `{}`: {error}", self.name)),
         };
         let anonymous = self.anonymous_volumes(&label_filter);

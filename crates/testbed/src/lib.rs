@@ -19,7 +19,6 @@
 //! - [`nftables`]: rules that drop and count packets, for containers and other hosts.
 
 pub mod child;
-mod compat;
 mod cpu_account;
 mod docker;
 pub mod egress;
@@ -46,8 +45,6 @@ mod threads;
 mod unread;
 mod user;
 
-#[doc(hidden)]
-pub use compat::*;
 pub use docker::{DockerProject, EngineNetwork, command_output};
 pub use error::{Error, install};
 pub use evidence::{Evidence, Exit, NodeNumber};
@@ -55,7 +52,10 @@ pub use fault::LinkRule;
 pub use fuse::fuse_mounts_in;
 pub use loopback::{Loopback, LoopbackOptions};
 pub use namespaces::Namespaces;
-pub use nodes::{Footprint, ProcessTreeMeter};
+pub use namespaces::forwarder::Forwarder;
+pub use namespaces::host::Host;
+pub use nodes::{Footprint, ProcessTreeMeter, proc_field};
+pub use process::parse_stat;
 pub use processors::{ProcessorMeter, ProcessorUse};
 pub use registry::{Guard, Registry, RunTag, SweepReport, claim};
 pub use relay::{Framing, Relay, Route};
@@ -63,5 +63,5 @@ pub use sut::{Layout, LinkCounters, NodeAddress, NodeSpec, PortSpec};
 pub use tap::PacketTap;
 pub use testbed::{Capability, ClientNamespace, Limitation, LinkChange, Testbed};
 pub use threads::ThreadSampler;
-pub use unread::unread_connections;
+pub use unread::{SocketRow, unread_connections};
 pub use user::{User, is_root, let_pass};

@@ -32,8 +32,8 @@ use crate::tap::PacketTap;
 use crate::testbed::{Capability, ClientNamespace, LinkChange, Testbed};
 
 mod bridge;
-mod forwarder;
-mod host;
+pub(crate) mod forwarder;
+pub(crate) mod host;
 pub(crate) mod netlink;
 pub(crate) mod packet_socket;
 mod privilege;

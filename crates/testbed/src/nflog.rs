@@ -2,7 +2,9 @@
 
 use std::io;
 
-use crate::namespaces::netlink::{Netlink, attribute, attributes};
+use calls::netlink::{attribute, attributes};
+
+use crate::namespaces::netlink::Netlink;
 
 // From linux/netfilter/nfnetlink_log.h.
 const NFULNL_MSG_CONFIG: u16 = 4 << 8 | 1;

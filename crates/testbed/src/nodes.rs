@@ -24,7 +24,7 @@ use sut::{NodeProgram, NodeSpec};
 
 mod footprint;
 
-pub use footprint::{Footprint, ProcessTreeMeter};
+pub use footprint::{Footprint, ProcessTreeMeter, proc_field};
 
 /// How long a process may take to exit after SIGKILL or to stop after SIGSTOP. It can be slow in an
 /// uninterruptible disk wait. After this time the action fails with an error.
@@ -88,7 +88,6 @@ impl Nodes {
 
     /// From now on, a node with a network of its own does not reach the Unix sockets that the rest of
     /// the machine has at its start.
-    #[doc(hidden, alias = "internal")]
     pub fn hide_sockets(&mut self) {
         self.hides_sockets = true;
     }

@@ -11,7 +11,7 @@ use rustix::process::{Pid, PidfdFlags, Resource, Rlimit, Signal};
 
 /// A snapshot of a process. Pids are reused, so `pid` and `start` together identify it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Process {
+pub struct Process {
     pub pid: u32,
     /// The thread whose state this is: the first, or another if the first has ended.
     pub thread: u32,
@@ -142,7 +142,7 @@ pub(crate) fn kill_until_gone(mut find: impl FnMut() -> Vec<Process>, deadline: 
 
 /// Fields after the command name, which is in parentheses and may hold any character, a `)` too:
 /// proc(5).
-pub(crate) fn parse_stat(pid: u32, text: &str) -> Option<Process> {
+pub fn parse_stat(pid: u32, text: &str) -> Option<Process> {
     let (_, rest) = text.rsplit_once(')')?;
     let fields: Vec<&str> = rest.split_whitespace().collect();
     Some(Process {

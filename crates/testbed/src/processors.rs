@@ -10,7 +10,6 @@ use crate::process::{self, Process};
 
 /// The use of the processors on which this process may run. Each time is a total since some start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ProcessorUse {
     /// How many there are.
     pub processors: u32,

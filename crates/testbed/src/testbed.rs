@@ -178,12 +178,6 @@ pub trait Testbed: Send {
         Ok(evidence)
     }
 
-    /// Like [`inject`](Self::inject), for callers that use the older `fault::Change`.
-    #[doc(hidden)]
-    fn apply(&mut self, changes: &[fault::Change]) -> Result<Vec<Evidence>> {
-        self.inject(&changes.iter().copied().map(FaultAction::from).collect::<Vec<_>>())
-    }
-
     /// [`Testbed::set_links`] for one link.
     fn set_link(&mut self, from: NodeId, to: NodeId, rule: LinkRule) -> Result<Vec<Evidence>> {
         self.set_links(&[LinkChange { from, to, rule }])

@@ -7,7 +7,7 @@ const ESTABLISHED: &str = "01";
 const LISTENING: &str = "0A";
 
 /// A line of `/proc/net/tcp`.
-struct SocketRow<'a> {
+pub struct SocketRow<'a> {
     port: u16,
     is_local: bool,
     state: &'a str,
@@ -35,7 +35,8 @@ fn count_unread(table: &str, ports: Option<&[u16]>) -> u32 {
 }
 
 impl SocketRow<'_> {
-    fn parse(line: &str) -> Option<SocketRow<'_>> {
+    /// `None` if the line describes no socket.
+    pub fn parse(line: &str) -> Option<SocketRow<'_>> {
         let mut fields = line.split_ascii_whitespace().skip(1);
         let (address, port) = fields.next()?.split_once(':')?;
         let is_local = fields.next()?.starts_with(address);

@@ -197,7 +197,6 @@ pub fn log(history: &Objects) -> bool {
 
 /// The acknowledged records that nobody has polled, and the operations that reach themselves by "has sent a
 /// record before one of". The history must be a valid one of [`log`].
-#[doc(hidden, alias = "internal")]
 pub fn log_remarks(history: &Objects) -> (usize, usize) {
     let calls = &history.calls;
     let sends = records(history, SEND);

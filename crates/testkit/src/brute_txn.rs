@@ -24,9 +24,6 @@ pub use parallel::parallel;
 pub use random::{Shape, random_transactions};
 pub use statements::statement_snapshots;
 
-#[doc(hidden)]
-pub use crate::compat::brute_txn::*;
-
 /// The order that a level must respect besides data dependencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keep {

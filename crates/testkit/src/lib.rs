@@ -23,7 +23,6 @@ pub mod brute_objects;
 pub mod brute_observers;
 pub mod brute_txn;
 pub mod codec;
-mod compat;
 mod databases;
 pub mod http;
 mod processes;
@@ -34,8 +33,6 @@ pub mod store_txn;
 mod time;
 mod timeline;
 
-#[doc(hidden)]
-pub use compat::*;
 pub use databases::{PostgresServer, RedisServer, postgres_program};
 pub use processes::{KillOnDrop, eventually, tagged_processes};
 pub use requirements::{

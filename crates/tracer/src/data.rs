@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use base::text::counted;
 use base::{Seed, Time};
 
 /// The settings of a [`World`](crate::World).
@@ -35,7 +36,6 @@ pub const HOME: &str = "/srv";
 
 /// The files and the process 1 of a container.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Container {
     /// The folder that it sees as `/`. It lies in its node's folder.
     pub root: PathBuf,
@@ -61,7 +61,6 @@ pub struct Container {
 
 /// A limit of setrlimit(2). `u64::MAX` means unlimited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 #[repr(C)]
 pub struct ResourceLimit {
     /// The limit that applies.
@@ -79,7 +78,6 @@ impl ResourceLimit {
 
 /// What programs see of a file on a node's disk, where that differs from the real file.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct FileState {
     /// Its owner in a container.
     pub owner: FileOwner,
@@ -91,7 +89,6 @@ pub struct FileState {
 
 /// How programs outside containers have used a path of this machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum HostFileUse {
     /// They have asked for its status.
     Status,
@@ -103,7 +100,6 @@ pub enum HostFileUse {
 
 /// A mount of a [`Container`].
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct ContainerMount {
     /// A file or folder of this machine; `None` for a new tmpfs.
     pub source: Option<PathBuf>,
@@ -151,7 +147,6 @@ pub type FileOwner = [u32; 2];
 
 /// The ids with which a container's program starts. By default those of root.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ContainerUser {
     /// The user and the primary group.
     pub ids: FileOwner,
@@ -209,13 +204,8 @@ pub enum Breakpoint {
     After,
 }
 
-/// Receives each event of a node with its subject, and may request a breakpoint there.
-/// [`World::take_breakpoint`](crate::World::take_breakpoint) returns the breakpoint's number.
-pub type EventObserver = Box<dyn FnMut(usize, fault::EventKind, &str) -> Option<(u32, Breakpoint)>>;
-
 /// A system call or a log line of a node.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct NodeEvent<'a> {
     /// The virtual time.
     pub at: Time,
@@ -235,12 +225,23 @@ pub struct NodeEvent<'a> {
     pub is_in_worker: bool,
 }
 
-/// As [`EventObserver`], with all that is known of the event.
+/// Receives each event of a node, and may request a breakpoint there.
+/// [`World::take_breakpoint`](crate::World::take_breakpoint) returns the breakpoint's number.
 pub type NodeObserver = Box<dyn FnMut(&NodeEvent<'_>) -> Option<(u32, Breakpoint)>>;
+
+/// What tells a node's data from its other files. A fault that names its files ignores it.
+#[derive(Clone, Debug, Default)]
+pub struct DamageScope {
+    /// The files that are no data, relative to the node's folder.
+    pub excluded: Vec<PathBuf>,
+    /// A file that was last written before this, and holds no value, may be configuration.
+    pub load_start: Time,
+    /// Some numbers that clients have written. They are looked for if no file has a padded value.
+    pub numbers: Vec<u64>,
+}
 
 /// What a hold has done on a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct HoldStats {
     /// The names that no program of the node has.
     pub unknown: Vec<String>,
@@ -258,7 +259,6 @@ pub struct HoldStats {
 
 /// The functions of an executable or a library that have run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ModuleCoverage {
     /// The name of its file.
     pub name: String,
@@ -272,7 +272,6 @@ pub struct ModuleCoverage {
 
 /// The first recorded call of a function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct FirstCall {
     /// The virtual time.
     pub at: Time,
@@ -282,7 +281,6 @@ pub struct FirstCall {
 
 /// A thread, and how much it has done.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct BusyThread {
     /// The node's index.
     pub node: usize,
@@ -298,7 +296,6 @@ pub struct BusyThread {
 
 /// A process killed by a signal that indicates a bug, such as `SIGSEGV`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Crash {
     /// The virtual time of the crash.
     pub at: Time,
@@ -410,7 +407,6 @@ pub struct PowerCutStats {
 
 impl std::fmt::Display for PowerCutStats {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let counted = |count: u64, what: &str| format!("{count} {what}{}", if count == 1 { "" } else { "s" });
         let mut lost = Vec::new();
         if self.writes > 0 {
             lost.push(format!("{} ({})", counted(self.writes, "write"), counted(self.bytes, "byte")));
@@ -433,7 +429,6 @@ impl std::fmt::Display for PowerCutStats {
 
 /// What a power cut did to a disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PowerCutReport {
     /// How much was undone.
     pub stats: PowerCutStats,
@@ -443,7 +438,6 @@ pub struct PowerCutReport {
 
 /// The guarantees that a file system gives in a power cut.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum DiskModel {
     /// Those of ext4 with its default options: an ordered journal, which any sync commits,
     /// `data=ordered` and `auto_da_alloc`.
@@ -483,5 +477,4 @@ pub fn address(node: usize, port: u16) -> SocketAddrV4 {
 }
 
 /// The name of a folder for Python's compiled modules: see [`World::cache_bytecode`](crate::World::cache_bytecode).
-#[doc(hidden, alias = "internal")]
 pub const BYTECODE_FOLDER: &str = ".assize-bytecode";

@@ -7,7 +7,6 @@ use ipnet::Ipv4Net;
 
 /// The addresses of a node, and what its name server knows.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct NodeNetworks {
     /// Names are looked up in this order. The first with a gateway has the default route.
     pub interfaces: Vec<NetworkInterface>,
@@ -19,7 +18,6 @@ pub struct NodeNetworks {
 
 /// A node's device in one network.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct NetworkInterface {
     /// A name such as `eth0`.
     pub device: String,

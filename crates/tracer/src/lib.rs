@@ -41,7 +41,6 @@
 
 #[cfg(can_trace)]
 mod arch;
-mod compat;
 #[cfg(can_trace)]
 mod control;
 mod data;
@@ -86,15 +85,12 @@ mod unsupported;
 #[cfg(can_trace)]
 mod world;
 
-#[doc(hidden)]
-pub use compat::*;
 pub use data::{
     BYTECODE_FOLDER, Breakpoint, BusyThread, Checkpoint, ConnectionId, Container, ContainerMount, ContainerUser, Crash,
-    DiskModel, Event, EventObserver, Exit, FileOwner, FileState, FirstCall, HOME, HoldStats, HostFileUse, LinkStats,
+    DamageScope, DiskModel, Event, Exit, FileOwner, FileState, FirstCall, HOME, HoldStats, HostFileUse, LinkStats,
     LogLine, MachineFaultStats, ModuleCoverage, NodeEvent, NodeObserver, Nondeterminism, Options, PowerCutReport,
     PowerCutStats, PrivateCopy, Program, ProgramId, ProjectView, ResourceLimit, TracerStats, address, name,
 };
-pub use disk::DamageScope;
 pub use interfaces::{NetworkInterface, NodeNetworks};
 pub use probe::try_world;
 pub use requirements::check_machine;
@@ -104,4 +100,10 @@ pub use uninterrupted::uninterrupted;
 #[cfg(not(can_trace))]
 pub use unsupported::{World, setup_hint};
 #[cfg(can_trace)]
-pub use {setup_error::setup_hint, world::World};
+pub use {
+    inspect::{go_functions, symbols},
+    machine::text::{replace_fields, zero_numbers},
+    network::dns_message::DnsQuery,
+    setup_error::setup_hint,
+    world::World,
+};

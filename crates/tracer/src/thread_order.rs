@@ -4,7 +4,6 @@ use std::time::Duration;
 
 /// Lets threads take turns by random priorities.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ThreadOrder {
     /// Whether it is for the nodes' threads, or else for those of test commands.
     pub is_for_nodes: bool,
@@ -22,7 +21,6 @@ pub struct ThreadOrder {
 
 /// What a [`ThreadOrder`] has done.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct OrderStats {
     /// How often a thread has come to a switch point.
     pub points: u64,

@@ -7,7 +7,6 @@ use crate::data::Breakpoint;
 
 /// The connection of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct CallLink {
     /// The node that has connected.
     pub from: usize,
@@ -21,7 +20,6 @@ pub struct CallLink {
 
 /// A step in the life of a call. The ids of calls count from 0, in the order in which they are sent.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum CallUpdate {
     /// A caller has written the next call.
     Sent {
@@ -42,7 +40,6 @@ pub enum CallUpdate {
         reply: CallReply,
     },
     /// The reply to an HTTP write has an id in its body.
-    #[doc(hidden, alias = "internal")]
     ReturnedId {
         /// The id of the call.
         id: u64,
@@ -60,7 +57,6 @@ pub enum CallUpdate {
 
 /// A call or a reply that is about to leave its node.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct CallMoment<'a> {
     /// The id of the call.
     pub id: u64,

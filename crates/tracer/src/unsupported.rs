@@ -10,7 +10,7 @@ use fault::{FileDamage, LinkRule, MachineRule, PacketCounters, PacketRule};
 
 use crate::{
     Checkpoint, ConnectionId, DiskModel, Event, Exit, LinkStats, LogLine, MachineFaultStats, Nondeterminism, Options,
-    PowerCutReport, PowerCutStats, Program, ProgramId, TracerStats,
+    PowerCutReport, Program, ProgramId, TracerStats,
 };
 
 /// Explains why [`World::new`] failed.
@@ -54,7 +54,6 @@ methods! {
     shows_hardware_randomness(&Self) -> bool;
     shows_real_counter(&Self) -> bool;
     set_start_date(&mut Self, std::time::SystemTime);
-    install_files(&mut Self, usize, &[(std::path::PathBuf, crate::FileOwner)]);
     install_layers(&mut Self, usize, &std::path::Path, &[std::path::PathBuf], &[(std::path::PathBuf, crate::FileOwner)]) -> io::Result<()>;
     file_state(&mut Self, &std::path::Path) -> Option<crate::FileState>;
     adopt_change(&mut Self, &std::path::Path) -> io::Result<()>;
@@ -97,11 +96,10 @@ methods! {
     set_machine(&mut Self, usize, MachineRule) -> Option<MachineFaultStats>;
     stop_when(&mut Self, impl Fn() -> bool + 'static);
     run_until(&mut Self, Time) -> io::Result<()>;
-    cut_power(&mut Self, usize) -> PowerCutStats;
     power_off(&mut Self, usize) -> PowerCutReport;
     set_disk_model(&mut Self, DiskModel);
+    damage_file(&mut Self, usize, &FileDamage, &crate::DamageScope) -> io::Result<Option<String>>;
     may_have_met_damage(&Self, usize) -> bool;
-    damage_file(&mut Self, usize, &FileDamage) -> io::Result<Option<String>>;
     new_disk(&mut Self, usize);
     has_client_writers(&Self, usize) -> bool;
     fail_disk(&mut Self, usize, bool);
@@ -126,15 +124,13 @@ methods! {
     reset_nodes(&mut Self);
     process_ids(&Self, usize) -> Vec<u32>;
     process_ids_of(&Self, ProgramId) -> Vec<u32>;
-    observe_events(&mut Self, crate::EventObserver);
     observe_nodes(&mut Self, crate::NodeObserver);
     observe_calls(&mut Self, crate::CallObserver);
     take_call_updates(&mut Self) -> Vec<crate::CallUpdate>;
     hit_open_calls(&mut Self, usize, u32);
     end_call_flow(&mut Self, u32, base::NodeId) -> Option<fault::CallFilter>;
     begin_flow(&mut Self, u32, fault::Flow);
-    try_end_flow(&mut Self, u32, base::NodeId) -> Result<u64, String>;
-    end_flow(&mut Self, u32, base::NodeId) -> u64;
+    end_flow(&mut Self, u32, base::NodeId) -> Result<u64, String>;
     begin_hold(&mut Self, u32, usize, &fault::Hold);
     end_hold(&mut Self, u32, usize) -> crate::HoldStats;
     start_test(&mut Self, &Program, crate::ProjectView) -> io::Result<ProgramId>;

@@ -17,7 +17,6 @@ mod arrivals;
 pub mod bank;
 pub mod cas_register;
 mod choice;
-mod compat;
 pub mod counter;
 pub mod custom;
 pub mod fenced_mutex;
@@ -54,8 +53,6 @@ pub mod watch;
 pub mod ycsb;
 
 pub use arrivals::{ArrivalCursor, Arrivals, RateStep, Shape, Spacing};
-#[doc(hidden)]
-pub use compat::*;
 pub use generator::{Continuation, Generator, StepName};
 pub use keys::{Distribution, Keys};
 pub use load_shape::{LoadShape, UserStage};

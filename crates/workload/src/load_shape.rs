@@ -10,7 +10,6 @@ const DEFAULT_MAX_LENGTH: Duration = Duration::from_secs(600);
 
 /// The shape of the load phase. The default changes nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LoadShape {
     /// How many processes of a closed loop are active, from none at the start. The last number
     /// stays. Without stages, all are.
@@ -25,7 +24,6 @@ pub struct LoadShape {
 
 /// A linear change of the number of users.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct UserStage {
     /// The number at its end.
     pub users: usize,

@@ -5,7 +5,6 @@ use history::{Datum, Function, Invocation, NIL};
 
 /// What a probe tests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Access {
     /// A write, an enqueue, an acquire, or a transaction that writes.
     Write,

@@ -70,16 +70,7 @@ impl Workload {
     /// The workload that a `[workload]` section names, and its generator. Errors are reported to
     /// the section.
     pub fn from_plan(section: &Table<'_>, seed: Seed) -> Option<(&'static Workload, Box<dyn Generator>)> {
-        Workload::from_plan_with(WORKLOADS, section, seed)
-    }
-
-    /// As [`Workload::from_plan`], with a custom registry.
-    pub fn from_plan_with(
-        registry: &[&'static Workload],
-        section: &Table<'_>,
-        seed: Seed,
-    ) -> Option<(&'static Workload, Box<dyn Generator>)> {
-        let names: Vec<(&str, &'static Workload)> = registry.iter().map(|&it| (it.name, it)).collect();
+        let names: Vec<(&str, &'static Workload)> = WORKLOADS.iter().map(|&it| (it.name, it)).collect();
         let workload = section.choice_or("kind", &names, names.first()?.0);
         (workload.build)(section, seed.derive("workload")).map(|generator| (workload, generator))
     }

@@ -1,4 +1,5 @@
-//! The driver for `client.kind = "files"`, and the system of folders that are mounted already.
+//! The driver for `client.kind = "files"`, which tests a file system by reading and writing files.
+//! The crate also has the system whose nodes are folders that are already mounted.
 //!
 //! - `program`: the client program, which does all I/O inside a subfolder that the run creates.
 //! - `shared`: the files that all clients write and read, for the checker.
@@ -26,6 +27,7 @@ mod timing;
 
 pub use folders::SYSTEM;
 pub use program::serve;
+pub use shared::read as read_shared_file;
 
 /// The registry entry.
 pub const DRIVER: DriverKind = DriverKind::new(

@@ -49,7 +49,7 @@ pub(crate) fn write(folder: &Path, request: &WriteRequest) -> io::Result<()> {
 
 /// Reads and verifies a file. The result has `version` or `corrupt`; neither if the file is
 /// missing.
-pub(crate) fn read(folder: &Path, name: &str) -> io::Result<Value> {
+pub fn read(folder: &Path, name: &str) -> io::Result<Value> {
     // Open the folder first, so that a restarting mount is not mistaken for a missing file.
     let folder = rustix::fs::open(folder, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
     let mut file = match rustix::fs::openat(folder, name, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty()) {

@@ -14,7 +14,6 @@ use crate::http::MAX_BODY;
 
 /// Which events count, and when the client stops reading. Without a limit it reads to the end.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct EventRules {
     /// Stop after so many events.
     pub count: Option<u64>,
@@ -39,7 +38,6 @@ impl EventRules {
 
 /// The events of a stream that has ended as it should.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Events {
     /// The data of each, if they are kept.
     pub data: Vec<String>,

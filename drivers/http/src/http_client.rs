@@ -6,7 +6,7 @@
 
 use base::{NodeId, Time};
 use history::{Answer, Completion, Datum, ErrorKind, Function, Incident, Invocation, Outcome, Request};
-use proto::client::{Client, ConnectionEnd, Effect, Effects};
+use proto::client::{Client, ConnectionEnd, Effect, Effects, fail_or_info};
 use proto::{Target, TimerId, Token};
 
 use self::keep_alive::ConnectionState;
@@ -16,9 +16,6 @@ use crate::http::{self, Download, Response, ResponseContext, ResponseHead};
 mod keep_alive;
 mod streams;
 mod translated;
-
-#[doc(hidden)]
-pub use proto::client::fail_or_info;
 
 /// Maps a system's operations to HTTP requests, and its responses to results.
 pub trait Exchange: Send {

@@ -33,7 +33,6 @@ pub fn read_request(bytes: &[u8]) -> Result<Option<RequestHead>, String> {
 
 /// A request whose body may still be on its way.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct RequestStart {
     /// Its `length` is that of the head alone.
     pub head: RequestHead,

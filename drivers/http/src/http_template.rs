@@ -47,8 +47,6 @@ use crate::template::OperationField;
 
 use elements::{ElementHeaders, ElementSettings};
 pub(crate) use examples::examples;
-#[doc(hidden)]
-pub use proto::values::history_value;
 pub use request::RequestTemplate;
 use request::ResponseClass;
 use versions::{AfterRead, CasStep, VersionSettings, VersionedCas};

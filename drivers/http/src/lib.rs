@@ -10,7 +10,6 @@
 
 #![forbid(unsafe_code)]
 
-mod compat;
 pub mod cookies;
 mod driver;
 pub mod events;
@@ -25,7 +24,5 @@ pub mod steps;
 mod template;
 pub mod text;
 
-#[doc(hidden)]
-pub use compat::*;
 pub use driver::{DRIVER, MATCH_FIELDS};
 pub use response_match::ResponseMatch;

@@ -43,7 +43,6 @@ pub use websocket::REPLY_HEADER;
 
 /// The protocol settings of a run. Clones share the reflected schemas and the first error.
 #[derive(Clone, Default)]
-#[non_exhaustive]
 pub struct ProtocolSettings {
     /// Whether HTTP requests use HTTP/2. TLS connections must then have agreed to `h2`.
     pub http2: bool,

@@ -24,6 +24,7 @@ mod program;
 mod records;
 
 pub use program::serve;
+pub use records::compare as compare_outputs;
 
 /// The registry entry.
 pub const DRIVER: DriverKind = DriverKind::new(

@@ -15,7 +15,7 @@ const MAX_EXAMPLES: usize = 3;
 
 /// How an output differs from the baseline's.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
-pub(crate) struct Difference {
+pub struct Difference {
     /// All records of the output.
     records: u64,
     lost: u64,
@@ -35,7 +35,7 @@ struct Occurrences {
 }
 
 /// Compares two files, or two folders of files.
-pub(crate) fn compare(baseline: &Path, output: &Path) -> io::Result<Difference> {
+pub fn compare(baseline: &Path, output: &Path) -> io::Result<Difference> {
     let (mut counts, mut difference) = (HashMap::<u64, Occurrences>::new(), Difference::default());
     for_each(baseline, &mut |record| counts.entry(hash(record)).or_default().expected += 1)?;
     // A job that reports success and leaves no output has lost all of it.

@@ -1,7 +1,9 @@
-//! What the drivers for RESP and PostgreSQL share.
+//! The code that the RESP and PostgreSQL drivers share: how an operation becomes commands or
+//! statements, and which node receives them.
 //!
 //! - [`DataType`], [`Action`], [`Templates`]: which command or statement a workload needs.
-//! - [`Operation`], [`Step`]: an invocation as a list of steps, and its answer from their replies.
+//! - [`Operation`], [`Step`]: splits an invocation into steps, and computes its result from their
+//!   replies.
 //! - [`RoutingClient`]: a sans-IO client that finds a node for each operation, and decides what a
 //!   lost connection means. A [`Protocol`] speaks the wire protocol.
 //! - [`ConnectionSettings`]: credentials and TLS.
@@ -9,7 +11,6 @@
 #![forbid(unsafe_code)]
 
 mod client;
-mod compat;
 mod operation;
 mod protocol;
 mod settings;
@@ -17,8 +18,6 @@ mod step;
 mod templates;
 
 pub use client::RoutingClient;
-#[doc(hidden)]
-pub use compat::*;
 pub use operation::Operation;
 pub use protocol::{Progress, Protocol, Role, error_answer};
 pub use settings::{ConnectionSettings, PASSWORD, TLS};

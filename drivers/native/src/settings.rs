@@ -14,7 +14,6 @@ pub const TLS: Field = field("tls", "`true` or `false`", "`true` with `ca` or `i
 
 /// How clients connect and log in.
 #[derive(Clone)]
-#[non_exhaustive]
 pub struct ConnectionSettings {
     /// `client.user`.
     pub user: Option<String>,

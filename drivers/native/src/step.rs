@@ -5,7 +5,6 @@ use proto::padding::{Filler, Padding};
 base::named_enum! {
     /// The name of a template.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    #[non_exhaustive]
     pub enum Action {
         /// Reads an object, also within a transaction.
         Read => "read",
@@ -47,7 +46,6 @@ impl Action {
 base::named_enum! {
     /// A placeholder of a template that stands for a value of the step.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    #[non_exhaustive]
     pub enum Parameter {
         /// The number of the object.
         Key => "key",

@@ -8,7 +8,6 @@ use crate::step::{Action, Parameter};
 
 /// What a workload stores.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum DataType {
     /// Registers, with or without compare-and-set.
     #[default]

@@ -29,7 +29,6 @@ pub(crate) fn default(data: DataType, action: Action) -> Option<&'static str> {
              redis.call('HINCRBY', KEYS[1], ARGV[1], -ARGV[3]) redis.call('HINCRBY', KEYS[1], ARGV[2], ARGV[3]) \
              return 1\" 1 {key} {from} {to} {amount}"
         }
-        _ => return None,
     })
 }
 

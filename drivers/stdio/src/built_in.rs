@@ -20,7 +20,6 @@ pub fn command(name: &str, arguments: &[&str]) -> String {
 
 /// Why an operation is not `ok`.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum OperationError {
     /// It had no effect.
     Fail(String),

@@ -1,8 +1,8 @@
-//! The driver for `client.kind = "stdio"`: each process sends its operations through a program of
-//! the user's own. [`StdioClient`] describes the line protocol. With `client.kind = "python"` that
-//! program is a script on the library `python/assize_client.py`.
+//! The driver for `client.kind = "stdio"`, which sends operations through a client program that the
+//! user provides. [`StdioClient`] describes the line protocol. With `client.kind = "python"`, that
+//! program is a script that uses `python/assize_client.py`.
 //!
-//! [`LIBRARY`] is a system whose node speaks the same protocol for an embedded store.
+//! [`LIBRARY`] is the system for an embedded store, whose node speaks the same protocol.
 
 #![forbid(unsafe_code)]
 

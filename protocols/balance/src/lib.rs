@@ -53,15 +53,12 @@
 #![forbid(unsafe_code)]
 
 mod balancer;
-mod compat;
 mod health;
 mod queues;
 mod rule;
 pub mod theory;
 
 pub use balancer::{Balancer, RequestInfo};
-#[doc(hidden)]
-pub use compat::*;
 pub use health::Health;
 pub use queues::{QueueResults, Queues};
 pub use rule::Rule;

@@ -111,7 +111,6 @@
 
 mod bugs;
 mod client;
-mod compat;
 mod coordinator;
 mod id;
 mod journal;
@@ -135,8 +134,6 @@ mod wire;
 
 pub use bugs::{BUGS, PlantedBug};
 pub use client::Client;
-#[doc(hidden)]
-pub use compat::*;
 pub use id::{Age, Decision, TxnId};
 pub use marks::MARKS;
 pub use message::{Answer, Ballot, Message, Work};

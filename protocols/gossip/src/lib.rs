@@ -94,7 +94,6 @@
 mod anti_entropy;
 mod bugs;
 mod client;
-mod compat;
 mod detector;
 mod journal;
 mod marks;
@@ -115,8 +114,6 @@ mod view;
 
 pub use bugs::{BUGS, PlantedBug};
 pub use client::Client;
-#[doc(hidden)]
-pub use compat::*;
 pub use marks::MARKS;
 pub use message::{ClientRequest, MemberUpdate, Message, Reply};
 pub use protocol::Gossip;

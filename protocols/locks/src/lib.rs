@@ -76,7 +76,6 @@
 mod bugs;
 mod client;
 mod command;
-mod compat;
 mod hashed_map;
 mod marks;
 mod objects;
@@ -89,8 +88,6 @@ mod settings;
 pub use bugs::{BUGS, PlantedBug};
 pub use client::{Client, path_of};
 pub use command::{Command, Condition, Mode, Query, Reply};
-#[doc(hidden)]
-pub use compat::*;
 pub use marks::{ALL_MARKS, MARKS, Mark};
 pub use protocol::Locks;
 pub use service::{CLOCK_RESOLUTION, Lock, LockService, Node, Session};

@@ -4,7 +4,6 @@ use std::fmt;
 
 /// A log line about an attempt: `attempt 1.7 | job 3 | map 2 | n4 | backup`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct AttemptEvent<'a> {
     /// The attempt's id.
     pub attempt: &'a str,

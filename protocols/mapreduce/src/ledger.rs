@@ -60,7 +60,6 @@ pub(crate) struct Job {
 
 /// The output of a job whose reduce tasks have all committed.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct JobOutput {
     /// The job's number: the value of the client's write.
     pub number: u64,

@@ -104,7 +104,6 @@ pub enum Reply {
 
 /// A message between a client and the master, the master and a worker, or two workers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
 #[allow(missing_docs)] // the variants describe their fields
 pub enum Message {
     /// A client submits a job, or reads a folder.

@@ -30,7 +30,6 @@ pub trait Functions {
 
 /// A built-in program. Words are separated by ASCII white space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Program {
     /// Each word, and how often it occurs.
     WordCount,

@@ -10,7 +10,6 @@ use crate::{PlantedBug, Program};
 
 /// The settings of a cluster. The reference of plans describes each under the same name.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Settings {
     /// The built-in functions.
     pub program: Program,

@@ -85,7 +85,6 @@ mod acceptor;
 mod ballot;
 mod bugs;
 mod client;
-mod compat;
 mod marks;
 mod message;
 pub mod oracle;
@@ -99,8 +98,6 @@ pub use acceptor::{AcceptorResponse, Register};
 pub use ballot::{Ballot, Value};
 pub use bugs::{BUGS, PlantedBug};
 pub use client::Client;
-#[doc(hidden)]
-pub use compat::*;
 pub use marks::MARKS;
 pub use message::{Answer, Message};
 pub use protocol::PaxosRegister;

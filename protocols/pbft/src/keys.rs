@@ -9,8 +9,6 @@ use std::ops::Deref;
 
 use base::{Bytes, Fingerprint, NodeId, Seed, mix};
 
-#[doc(hidden)]
-pub use crate::compat::keys::*;
 pub use ed25519::Ed25519;
 
 /// The hash of a message or a state.

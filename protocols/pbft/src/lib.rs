@@ -89,7 +89,6 @@ mod bugs;
 mod byzantine;
 mod checkpoint;
 mod client;
-mod compat;
 pub mod keys;
 mod marks;
 mod message;
@@ -105,8 +104,6 @@ mod view_change;
 
 pub use bugs::{BUGS, PlantedBug};
 pub use client::Client;
-#[doc(hidden)]
-pub use compat::*;
 pub use marks::MARKS;
 pub use message::{Batch, Checkpoint, Message, NewView, Proof, Proposal, Request, Status, ViewChange, Vote};
 pub use protocol::{Pbft, PbftKv};

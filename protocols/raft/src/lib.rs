@@ -118,7 +118,6 @@
 mod admin;
 mod bugs;
 mod client;
-mod compat;
 mod election;
 mod log;
 mod marks;
@@ -139,8 +138,6 @@ mod tests;
 
 pub use bugs::{BUGS, PlantedBug};
 pub use client::{Client, SubmitResult};
-#[doc(hidden)]
-pub use compat::*;
 pub use log::{Entry, EntryKind, Log};
 pub use marks::MARKS;
 pub use members::Members;

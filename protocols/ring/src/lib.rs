@@ -87,7 +87,6 @@ mod bugs;
 mod chord;
 mod circle;
 mod client;
-mod compat;
 mod lookup;
 mod marks;
 mod message;
@@ -105,8 +104,6 @@ pub use bugs::{BUGS, PlantedBug};
 pub use chord::Chord;
 pub use circle::Circle;
 pub use client::Client;
-#[doc(hidden)]
-pub use compat::*;
 pub use marks::MARKS;
 pub use message::{Answer, Message};
 pub use protocol::RingKv;

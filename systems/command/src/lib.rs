@@ -1,5 +1,6 @@
-//! Systems that the plan defines: [`COMMAND`] starts nodes by its commands, and [`ENDPOINTS`]
-//! attaches to nodes that run already. `client.kind` chooses the driver.
+//! Systems that are defined entirely in a plan. [`COMMAND`] starts nodes with the commands that the
+//! plan gives, and [`ENDPOINTS`] connects to nodes that are already running. `client.kind` chooses
+//! the driver.
 //!
 //! ```toml
 //! [system]

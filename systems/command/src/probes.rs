@@ -133,7 +133,6 @@ impl NodeProbes {
     }
 
     /// The call of `replica.log`.
-    #[doc(hidden, alias = "internal")]
     pub fn log_call(&self, servers: &Servers<'_>, node: NodeId, fill: &dyn Fn(&str) -> String) -> Option<NodeCall> {
         self.replica_log.as_ref()?.call(servers, node, fill)
     }

@@ -14,7 +14,6 @@ mod tests;
 
 /// What virtual time does not model of a project.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct UnmodelledAttributes {
     /// Each names an attribute, its owner and the way out.
     pub refusals: Vec<String>,

@@ -102,7 +102,7 @@ fn copy_entry(from: &Path, file: &Metadata, to: &Path) -> io::Result<()> {
 
 /// Whether a plain line of `.dockerignore` excludes all of a path. This only saves copying: the builder
 /// applies all rules to the copy.
-fn is_surely_ignored(path: &Path, rules: &str) -> bool {
+pub fn is_surely_ignored(path: &Path, rules: &str) -> bool {
     let mut is_ignored = false;
     for line in rules.lines().filter(|line| !line.starts_with('#')).map(str::trim) {
         let pattern = line.trim_start_matches(['!', ' ']).trim_start_matches("./").trim_matches('/');

@@ -20,8 +20,6 @@ const BASE_PREFIX: &str = "assize-base-";
 
 /// What is built for one service.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
-#[doc(hidden, alias = "internal")]
 pub struct ImageBuild {
     /// Its setting `build`, which writes no tags and no caches.
     pub build: Value,
@@ -79,7 +77,6 @@ pub(crate) fn declared_builds(
 
 impl ComposeProject {
     /// What must be built for a service. One that runs the image which another builds has that build.
-    #[doc(hidden, alias = "internal")]
     pub fn image_build(&self, service: &str) -> Option<ImageBuild> {
         self.image_build_with(service, &|| self.source.program.links_builds())
     }

@@ -66,7 +66,6 @@ fn read_redis(bytes: &[u8], replies: usize) -> Option<Result<(), String>> {
 }
 
 /// Reads bytes as the reply to each probe. For fuzzing.
-#[doc(hidden)]
 pub fn read_database_replies(bytes: &[u8]) -> [Option<Result<(), String>>; 2] {
     [read_postgres(bytes), read_redis(bytes, 2)]
 }

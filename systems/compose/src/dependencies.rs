@@ -7,7 +7,6 @@ use crate::service::texts;
 
 /// An entry of `depends_on`, or one that another setting implies.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct ServiceDependency {
     /// The service that is awaited.
     pub service: String,
@@ -19,7 +18,6 @@ pub struct ServiceDependency {
 
 /// The `condition` of a dependency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum StartCondition {
     /// Its container has started.
     Started,

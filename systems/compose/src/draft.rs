@@ -80,7 +80,6 @@ fn load(program: ComposeProgram, file: &Path) -> Result<ComposeProject, String> 
 }
 
 /// Drafts a plan from the output of `docker compose config`. For fuzzing, which starts no program.
-#[doc(hidden)]
 pub fn draft_from_config(config: &str) -> Result<String, String> {
     let project = ComposeProject::from_config(ComposeSource::default(), &crate::yaml::parse(config)?)?;
     system_for_tests(&project);

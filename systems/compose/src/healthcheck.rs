@@ -17,7 +17,6 @@ pub type ImageHealthchecks = BTreeMap<String, Value>;
 
 /// A healthcheck, with Docker's defaults.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Healthcheck {
     /// The program and its arguments.
     pub words: Vec<String>,

@@ -10,14 +10,14 @@
 //! - [`ServiceDependency`], [`Healthcheck`]: what a service waits for.
 //! - `database_probe`: whether PostgreSQL or Redis has recovered.
 //! - [`PublishedPort`]: where tests expect a service.
-//! - [`ImageBuild`]: what must be built for a service, which `dockerfile` helps to tell.
+//! - [`ImageBuild`]: the image that must be built for a service. `dockerfile` reads its Dockerfile.
 //! - `build_context`: keeps run folders out of built images.
 //! - `attributes`: the table of what virtual time models, ignores and refuses.
 //! - `isolation`: the settings that reach beyond a project, and are refused.
 //! - `outside`: which hosts belong to a project, and which stores beyond it its services use.
 //! - [`ServiceSelection`]: which services are nodes, and where clients connect.
 //! - [`ComposeSystem`]: the deployment that a plan describes.
-//! - [`draft_plan`]: a first plan for a file, by what each service is taken for.
+//! - [`draft_plan`]: writes a first plan for a Compose file, by guessing the role of each service.
 
 #![forbid(unsafe_code)]
 
@@ -47,7 +47,7 @@ mod system;
 mod yaml;
 
 pub use attributes::{UnmodelledAttributes, attribute_reference};
-pub use build_context::exclude_runs_from_build;
+pub use build_context::{exclude_runs_from_build, is_surely_ignored};
 pub use builds::ImageBuild;
 pub use copies::{holds_runs, paths_to_copy, resolve_path};
 pub use database_probe::read_database_replies;

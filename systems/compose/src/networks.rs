@@ -12,7 +12,6 @@ use crate::service::{items, texts};
 
 /// The IPv4 addresses of a network. Errors complete "the network ...".
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct AddressPool {
     /// All its addresses.
     pub subnet: Ipv4Net,

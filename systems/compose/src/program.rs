@@ -13,7 +13,6 @@ const ENGINE_WITHOUT_COMPOSE_1: [u32; 2] = [26, 0];
 
 /// One of the two ways to call Compose.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum ComposeProgram {
     /// `docker compose`.
     #[default]
@@ -55,7 +54,6 @@ impl ComposeProgram {
     }
 
     /// Whether it can replace a container on this machine's engine.
-    #[doc(hidden, alias = "internal")]
     pub fn can_recreate(self) -> bool {
         let is_compose_1 = self.version().is_some_and(|[major, _]| major == 1);
         !is_compose_1 || engine_version() < Some(ENGINE_WITHOUT_COMPOSE_1)

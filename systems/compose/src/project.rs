@@ -14,7 +14,6 @@ const MAX_REPLICAS: u64 = 255;
 
 /// The services of Compose files, and the resources that they use.
 #[derive(Clone, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ComposeProject {
     /// The files and settings that it was loaded from.
     pub source: ComposeSource,

@@ -11,7 +11,6 @@ use crate::service::{items, scalar};
 
 /// A port of the host that leads to a service.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct PublishedPort {
     /// The service that owns the network namespace.
     pub service: String,

@@ -16,7 +16,6 @@ const PORTS_WITH_A_DRIVER: [u16; 3] = [2379, 6379, 5432];
 
 /// The role of each service in the run. All others are started and left alone.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct ServiceSelection {
     /// The services that faults can hit. Those with an endpoint come first, in the same order.
     pub nodes: Vec<String>,
@@ -30,7 +29,6 @@ pub struct ServiceSelection {
 
 /// A service and a port of its container.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct ServiceEndpoint {
     /// The service.
     pub service: String,

@@ -11,7 +11,6 @@ pub(crate) const SHARED_NAMESPACES: [&str; 3] = ["network_mode", "pid", "ipc"];
 
 /// A service with one container. Each replica of a service in the file is one.
 #[derive(Clone, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ComposeService {
     /// Its name in the file. Replicas share it.
     pub written_as: String,
@@ -23,7 +22,6 @@ pub struct ComposeService {
 
 /// A path of the host that a service mounts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct BindMount {
     /// Its position in the service's `volumes`.
     pub index: usize,

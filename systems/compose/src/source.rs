@@ -27,7 +27,6 @@ pub(crate) fn with_override(file: PathBuf) -> Vec<PathBuf> {
 
 /// Compose files, and how to read them.
 #[derive(Clone, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ComposeSource {
     /// The program that reads and starts them.
     pub program: ComposeProgram,

@@ -43,7 +43,6 @@ pub enum Egress {
 }
 
 /// A Compose project, and what the plan says about it.
-#[non_exhaustive]
 pub struct ComposeSystem {
     /// `None` if Compose is missing, and in the plan of a finished run.
     pub project: Option<ComposeProject>,

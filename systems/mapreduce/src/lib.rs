@@ -1,4 +1,5 @@
-//! What MapReduce needs beyond its pure protocol: files, threads and the user's commands.
+//! Runs the MapReduce reference protocol as a real system. The protocol itself does no I/O, so this
+//! crate adds files, threads and the user's commands.
 //!
 //! - `node`: a real node, which computes tasks on threads and writes the output of jobs as files.
 //! - `input`: cuts the user's files into splits.

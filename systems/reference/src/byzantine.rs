@@ -25,7 +25,6 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The results of one protocol under one behaviour.
 #[derive(Default)]
-#[non_exhaustive]
 pub struct ByzantineTally {
     /// How many seeds ran.
     pub runs: u64,

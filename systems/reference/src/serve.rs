@@ -32,7 +32,6 @@ pub fn serve(protocol: &ReferenceProtocol, node: NodeOptions) -> Result<(), Serv
 
 /// Why a node did not start, or stopped by itself.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum ServeError {
     /// A parameter or the disk setting is invalid; the text names it.
     Options(String),

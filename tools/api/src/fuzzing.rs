@@ -3,6 +3,7 @@
 use base::Time;
 
 use crate::engine::schedule::FirstTrial;
+use crate::file::ApiFile;
 use crate::file::recording::RecordingFile;
 use crate::judging::pages;
 use crate::recording::browsers::Browsers;
@@ -12,7 +13,6 @@ use crate::recording::{mismatch, polling, second_user};
 
 /// Reads a text as an API file, as a trial, as a saved recording, and as a HAR file whose steps each get the next
 /// one's response.
-#[doc(hidden)]
 pub fn replay_offline(text: &str) {
     drop(RecordingFile::parse("api.toml", text).map(|file| file.to_toml()));
     drop(FirstTrial::from_json(text));
@@ -35,5 +35,14 @@ pub fn replay_offline(text: &str) {
         pages::has_same_outcome(&next.response, &step.response);
         pages::reading("", &step.response);
         mismatch::describe(&next.response, &step.response);
+    }
+}
+
+/// Reads the file of the workload `api`, writes it again, and fills the placeholders of its requests.
+pub fn fill_api_file(text: &str) {
+    let Ok(file) = ApiFile::parse("api.toml", text) else { return };
+    drop(file.to_toml());
+    for operation in file.usable_operations() {
+        drop(operation.request.fill(&|name| Some(name.into())));
     }
 }

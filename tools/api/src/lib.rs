@@ -44,7 +44,7 @@ mod trial;
 
 pub use channel::driver::DRIVER;
 pub use extension::EXTENSION;
-pub use fuzzing::replay_offline;
+pub use fuzzing::{fill_api_file, replay_offline};
 pub use proposing::pairs::RequestPair;
 pub use proposing::refusals::read_refusal;
 pub use record::learning::LearningRecord;

@@ -41,7 +41,6 @@ pub struct ApiRecord {
     pub hits: Vec<CallHit>,
     /// How each test has ended.
     #[serde(skip_serializing_if = "TestLedger::is_empty")]
-    #[doc(hidden, alias = "internal")]
     pub ledger: TestLedger,
     /// The pairs that were tested.
     pub pairs: BTreeSet<Vec<String>>,
@@ -53,7 +52,6 @@ pub struct ApiRecord {
     pub suspects: Vec<ApiSuspect>,
     /// Whether the trial in `api.trial` was judged without any undo, and was legal.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden, alias = "internal")]
     pub has_cleared_suspect: bool,
     /// How many trials of a recording were compared with serial runs.
     pub trials: u64,
@@ -89,7 +87,6 @@ pub struct ApiRecord {
 
 /// Where a fault at a call has hit.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct CallHit {
     /// The kind of fault.
     pub kind: String,
@@ -102,7 +99,6 @@ pub struct CallHit {
 /// What an anomaly has beside its entry in the results.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ApiFinding {
     /// The field `location` of the run's finding.
     pub location: String,
@@ -112,7 +108,6 @@ pub struct ApiFinding {
     pub explanation: Vec<String>,
     /// The part of that for a terminal; empty if that is all of it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden, alias = "internal")]
     pub brief: Vec<String>,
     /// The fault at a call that has provoked it.
     pub fault: Option<String>,
@@ -181,7 +176,6 @@ impl ApiRecord {
 
     /// Adds the ends of another run's tests, and its suspects. That run may still go on: doing this twice
     /// changes nothing.
-    #[doc(hidden, alias = "internal")]
     pub fn merge_ledger(&mut self, other: &ApiRecord) {
         self.ledger.merge(&other.ledger);
         for suspect in &other.suspects {

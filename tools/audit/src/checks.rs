@@ -20,7 +20,11 @@ mod plaintext;
 mod replay;
 mod sockets;
 
-pub use lock::write_lock;
+pub use lock::{read_lock, write_lock};
+pub use malformed::mutate::mutate;
+pub use plaintext::parse_packet;
+pub use replay::splice_requests;
+pub use sockets::parse_socket_address;
 
 /// Every check, in the order of execution. Malformed input comes last, because it may end nodes.
 pub static CHECKS: &[Check] = &[
@@ -73,7 +77,6 @@ pub(crate) const RULES: &[&str] = &[
 ];
 
 /// The registry entry of a check.
-#[non_exhaustive]
 pub struct Check {
     /// Its name in plans and reports.
     pub name: &'static str,

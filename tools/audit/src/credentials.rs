@@ -75,7 +75,7 @@ pub fn find(setting: &str, text: &str) -> Vec<Credential> {
     found
 }
 
-pub fn is_header(setting: &str) -> bool {
+pub(crate) fn is_header(setting: &str) -> bool {
     setting.contains("headers[")
 }
 

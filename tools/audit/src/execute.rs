@@ -20,7 +20,6 @@ use crate::scope;
 use crate::target::{FIRST_CLIENT, RunProgress, Target};
 
 /// A plan to audit, and where to put the run.
-#[non_exhaustive]
 pub struct AuditRequest<'a> {
     /// The plan.
     pub plan: &'a AuditPlan<'a>,

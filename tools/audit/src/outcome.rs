@@ -6,7 +6,6 @@ base::named_enum! {
     /// How much a finding matters.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
     #[serde(rename_all = "lowercase")]
-    #[non_exhaustive]
     pub enum Severity {
         /// Anybody can change data, or the programs cannot be trusted.
         Critical => "critical",
@@ -24,7 +23,6 @@ base::named_enum! {
     /// How a check ended.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(rename_all = "kebab-case")]
-    #[non_exhaustive]
     pub enum Status {
         /// It ran, and has no finding that counts.
         Passed => "passed",
@@ -40,7 +38,6 @@ base::named_enum! {
 
 /// One weakness.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Finding {
     /// The name of its kind, as `security.accept` takes it.
     pub rule: String,
@@ -81,7 +78,6 @@ impl Finding {
 /// The result of one check.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Outcome {
     /// The name of the check.
     pub check: String,

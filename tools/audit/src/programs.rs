@@ -86,7 +86,7 @@ fn files_in_command(command: &str, on_path: &dyn Fn(&str) -> Option<PathBuf>) ->
 
 /// The words of each command in a line of the shell, without their quotes and without the files
 /// that output goes to.
-fn simple_commands(line: &str) -> Vec<Vec<String>> {
+pub fn simple_commands(line: &str) -> Vec<Vec<String>> {
     let (mut commands, mut words, mut word) = (Vec::new(), Vec::new(), String::new());
     let (mut quote, mut is_output, mut characters) = (None, false, line.chars().chain(['\n']));
     while let Some(next) = characters.next() {

@@ -25,7 +25,6 @@ const FORMAT: u32 = 1;
 /// The results of an audit.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct AuditReport {
     /// The version of this format.
     pub version: u32,

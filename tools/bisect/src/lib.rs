@@ -1,7 +1,7 @@
 //! `assize bisect`: finds the commit that made a test fail or a system slow.
 //!
 //! - [`Bisection`]: the request. It drives `git bisect`, and reports [`BisectEvent`]s.
-//! - `worktree`: the checkouts that it works in, and their removal, also after `kill -9`.
+//! - `worktree`: creates the checkouts that it works in, and removes them even after a `kill -9`.
 //! - `bench`: builds a commit and runs the test, as child processes.
 //! - `failure`, `slowdown`: decide whether a commit is good or bad, with as many runs as that takes.
 

@@ -6,7 +6,6 @@ use report::compare::CompareGate;
 
 /// A search for the first bad commit of the repository that the current folder is in.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Bisection {
     /// A plan, or with `case` a suite file.
     pub file: String,
@@ -41,7 +40,6 @@ pub struct Bisection {
 base::named_enum! {
     /// What `git bisect` is told about a commit.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    #[non_exhaustive]
     pub enum CommitVerdict {
         /// It does not have the problem.
         Good => "good",
@@ -54,7 +52,6 @@ base::named_enum! {
 
 /// Progress. A commit is given as its short hash and subject.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum BisectEvent<'a> {
     /// The range is known.
     Started {
@@ -83,7 +80,6 @@ pub enum BisectEvent<'a> {
 
 /// How a bisection ended.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct BisectOutcome {
     /// The full hash and the subject of each commit that may be the first bad one. There are several
     /// if commits were skipped.
@@ -94,7 +90,6 @@ pub struct BisectOutcome {
 
 /// Why a bisection did not end.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum BisectError {
     /// The revisions or files make no sense.
     Usage(String),

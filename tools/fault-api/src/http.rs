@@ -6,8 +6,9 @@ use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 
 use runner::{CommandHost, TestContext};
 
-use self::message::{MAX_REQUEST_BYTES, ParseResult};
-pub(crate) use self::message::{Request, Response};
+use self::message::MAX_REQUEST_BYTES;
+pub(crate) use self::message::Response;
+pub use self::message::{ParseResult, Request};
 
 mod message;
 

@@ -29,7 +29,6 @@ pub const MAX_INPUT_BYTES: usize = 256 << 20;
 
 /// Options for an import.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct ImportOptions {
     /// The origins of a recording to import, the main one first. Empty: that of its first page.
     pub origins: Vec<String>,
@@ -41,7 +40,6 @@ pub struct ImportOptions {
 
 /// A plan, and what its user must know.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct ImportedPlan {
     /// The plan as TOML. It has the notes and the variables as comments.
     pub text: String,

@@ -4,7 +4,6 @@ use std::fmt;
 
 /// How a part of the input differs from the plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum NoteKind {
     /// The plan lacks it.
     NotTranslated,
@@ -16,7 +15,6 @@ pub enum NoteKind {
 
 /// One thing that the user should know about the translation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Note {
     /// How bad it is.
     pub kind: NoteKind,
@@ -76,7 +74,6 @@ impl Notes {
 
 /// Why a file gives no plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ImportError {
     /// The line, from 1.
     pub line: usize,

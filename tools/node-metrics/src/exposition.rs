@@ -16,7 +16,7 @@ const MAX_HINT_CHARACTERS: usize = 400;
 
 /// One answer of a node.
 #[derive(Debug, Default)]
-pub(crate) struct Exposition<'a> {
+pub struct Exposition<'a> {
     /// The declared type of each metric.
     types: BTreeMap<&'a str, &'a str>,
     /// By name, the rest of each line.

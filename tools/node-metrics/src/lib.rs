@@ -1,15 +1,20 @@
-//! `[metrics]`: series of the nodes' own metrics, which the report draws beside the faults. This
-//! crate describes the requests and reads the answers; the runner sends and stores them.
+//! Implements the `[metrics]` section of a plan, which scrapes the nodes' Prometheus metrics so
+//! that the report can draw them beside the faults. This crate builds the requests and parses the
+//! responses. The runner sends the requests and stores the values.
 //!
 //! - `settings`: the section of the plan; `request`: the scrape of one node.
 //! - `exposition`: Prometheus' text format; `sample`: which of its series may be added up.
-//! - `selector`: which series are meant; `labels`: the syntax that both share.
+//! - `selector`: chooses series by name and labels; `labels`: the label syntax of selectors and
+//!   samples.
 
 #![forbid(unsafe_code)]
 
 use std::sync::Arc;
 
 use runner::{Extension, ScrapePlan};
+
+pub use self::exposition::Exposition;
+pub use self::selector::SeriesSelector;
 
 mod exposition;
 mod labels;

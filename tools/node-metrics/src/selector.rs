@@ -6,11 +6,12 @@ use super::labels::{SeriesLabel, split_labels, split_name};
 
 const MAX_SELECTOR_BYTES: usize = 1024;
 
+/// Selects the series of one metric by their labels.
 #[derive(Debug)]
-pub(crate) struct SeriesSelector {
+pub struct SeriesSelector {
     /// As it was written.
     pub text: String,
-    pub name: String,
+    pub(crate) name: String,
     matchers: Vec<LabelMatcher>,
 }
 
@@ -22,6 +23,7 @@ struct LabelMatcher {
 }
 
 impl SeriesSelector {
+    /// Reads a selector. The error says what is wrong with it.
     pub fn parse(text: &str) -> Result<SeriesSelector, String> {
         if text.len() > MAX_SELECTOR_BYTES {
             return Err(format!("a selector is longer than {MAX_SELECTOR_BYTES} bytes"));
@@ -36,7 +38,7 @@ impl SeriesSelector {
     }
 
     /// A label that is absent counts as empty.
-    pub fn matches(&self, labels: &[SeriesLabel<'_>]) -> bool {
+    pub(crate) fn matches(&self, labels: &[SeriesLabel<'_>]) -> bool {
         self.matchers.iter().all(|matcher| {
             let label = labels.iter().find(|label| label.name == matcher.label);
             matcher.pattern.is_match(label.map_or("", |label| label.value.as_str())) != matcher.is_negated

@@ -14,7 +14,6 @@ pub struct RouteMap<'a> {
 
 /// A write that may create an object.
 #[derive(Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ProposedCreation<'a> {
     /// Whether its description or its status says so.
     pub says_it_creates: bool,
@@ -26,7 +25,6 @@ pub struct ProposedCreation<'a> {
 
 /// The path of one object.
 #[derive(Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ProposedItem<'a> {
     /// As in the file.
     pub path: &'a str,

@@ -17,7 +17,6 @@ const BOUNDS: [&str; 4] = ["minimum", "maximum", "exclusiveMinimum", "exclusiveM
 
 /// What a file says about an API.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct ApiDescription {
     /// Its requests.
     pub endpoints: Vec<Endpoint>,
@@ -31,7 +30,6 @@ pub struct ApiDescription {
 
 /// One method on one path.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Endpoint {
     /// In upper case.
     pub method: &'static str,
@@ -60,7 +58,6 @@ pub struct Endpoint {
 
 /// One parameter of a Link Object.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct ResponseLink {
     /// One of the `link_names` of another endpoint.
     pub target: String,
@@ -72,7 +69,6 @@ pub struct ResponseLink {
 
 /// A parameter, a body, or a part of a body.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct InputField {
     /// The elements of a list have the list's name. A body has none.
     pub name: String,

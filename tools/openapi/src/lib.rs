@@ -1,11 +1,13 @@
-//! Reads an OpenAPI 3 or Swagger 2 file, and drafts a workload. Pure: it opens no file and no URL.
+//! Reads an OpenAPI 3 or Swagger 2 description, and drafts a workload from it. This crate does no
+//! I/O, so the caller fetches the files.
 //!
 //! - `bundle`: joins the files of a description that `$ref` splits.
 //! - `document`, `yaml`: the file as a tree, and its references.
 //! - `operation`, `schema`: views of that tree that hide the differences between the versions.
 //! - `endpoints`, `token_flows`: all requests as data, for the workload `api`.
 //! - `creations`, [`paths`]: which writes may create an object, and where it can be read.
-//! - `resource`: makes the requests of each such proposal, and chooses the best for a draft.
+//! - `resource`: builds the requests for each of those objects, and chooses the best object for a
+//!   draft.
 //! - `lookup`: how to find a created resource again, by its id or in a list.
 //! - `request`, `sample`, `scalar`, `login`: request templates, with values that fit the schemas.
 //! - `sections`: the text for the plan.

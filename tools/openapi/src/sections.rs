@@ -15,7 +15,6 @@ const EXTERNAL_REFERENCES: &str = "`$ref`s to other files and to URLs are not fo
 
 /// A part of a plan.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct WorkloadDraft {
     /// The sections in TOML. Comments with `TODO` mark what the file does not say.
     pub sections: String,

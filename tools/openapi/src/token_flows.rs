@@ -6,7 +6,6 @@ use crate::document::{fields, text};
 
 /// A way to exchange credentials for a token.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct TokenFlow {
     /// The `grant_type`: `password` or `client_credentials`.
     pub grant: &'static str,

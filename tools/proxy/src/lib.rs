@@ -1,5 +1,5 @@
-//! A small HTTP reverse proxy (`assize proxy`). It balances each request over several servers by a
-//! rule, also when many requests share a connection.
+//! A small HTTP reverse proxy (`assize proxy`). It chooses a server for each request by a
+//! load-balancing rule, even if many requests share one connection.
 //!
 //! Bodies of any length are streamed (`relay`). Each client connection has a thread, and
 //! connections to servers are pooled.
@@ -19,7 +19,6 @@ use base::{Fingerprint, Seed, Time};
 use http_driver::http_request::RequestStart;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-mod compat;
 mod relay;
 
 use relay::{Relay, RelayedResponse, read_within};

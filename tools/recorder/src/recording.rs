@@ -18,7 +18,6 @@ pub struct Recording(Arc<Mutex<RecordingState>>);
 
 /// What a recording holds.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct RecordingCounts {
     /// All its entries.
     pub requests: usize,

@@ -15,14 +15,14 @@ const MAX_UNPARSED_BYTES: usize = 1 << 20;
 const FIRST_BYTES: [(&[u8], &str); 2] = [(b"\x16\x03", "TLS"), (b"PRI * HTTP/2", "HTTP/2")];
 
 /// A request with its response. Times count from the Unix epoch.
-pub(crate) struct TappedExchange {
+pub struct TappedExchange {
     pub request: TappedMessage,
     pub response: Option<TappedMessage>,
     pub started_ms: i64,
     pub ended_ms: i64,
 }
 
-pub(crate) struct TappedMessage {
+pub struct TappedMessage {
     head: String,
     /// Joined from its chunks. Empty if `body_bytes > MAX_BODY_BYTES`.
     pub body: Vec<u8>,
@@ -31,8 +31,9 @@ pub(crate) struct TappedMessage {
     reader: Option<BodyReader>,
 }
 
+/// Follows both directions of a connection, and pairs each request with its response.
 #[derive(Default)]
-pub(crate) struct HttpTap {
+pub struct HttpTap {
     from_client: Vec<u8>,
     from_server: Vec<u8>,
     pending: VecDeque<TappedExchange>,

@@ -21,7 +21,6 @@ base::named_enum! {
     /// The status of a failure, most urgent first.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
     #[serde(rename_all = "lowercase")]
-    #[non_exhaustive]
     pub enum FailureStatus {
         /// It first occurred in the latest commit that was tested.
         New => "new",
@@ -36,7 +35,6 @@ base::named_enum! {
 
 /// The runs of one plan that failed with one signature.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct FailureGroup<'a> {
     /// The plan's name.
     pub plan: &'a str,

@@ -8,7 +8,6 @@ use crate::run::{IndexedRun, RunStatus};
 
 /// A run must match every field that is set.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct RunFilter {
     /// Words that each occur in its name, plan, system, testbed, commit, branch, suite, case, reason
     /// or signatures, in any letter case.

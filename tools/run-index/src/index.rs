@@ -15,7 +15,6 @@ use crate::suite::IndexedSuite;
 
 /// Everything that is known of a runs folder at one moment.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct RunIndex {
     /// The newest first.
     pub runs: Vec<IndexedRun>,

@@ -1,4 +1,4 @@
-//! The history of runs: an SQLite index over a folder of run folders, and what it shows over time.
+//! An SQLite index of past runs, with the trends and recurring failures that it shows.
 //!
 //! The run folders are the only source of truth. Runs never write to the index; each reader brings
 //! it up to date, and rebuilds it if it is damaged.

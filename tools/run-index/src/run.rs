@@ -21,7 +21,6 @@ base::named_enum! {
     /// How a run ended.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(rename_all = "lowercase")]
-    #[non_exhaustive]
     pub enum RunStatus {
         /// Exit code 0.
         Passed => "passed",
@@ -44,7 +43,6 @@ base::named_enum! {
     /// A measurement that the index keeps of each run, named as in `assize compare --fail-if`.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(rename_all = "lowercase")]
-    #[non_exhaustive]
     pub enum Metric {
         /// Operations that ended `ok`, per second.
         Rate => "rate",
@@ -81,7 +79,6 @@ impl Metric {
 
 /// One run. The fields are the columns of the table `runs`, and those of the exports.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct IndexedRun {
     /// The name of its folder.
     pub run: String,

@@ -12,7 +12,6 @@ use crate::search_progress::SearchProgress;
 /// One search, which need not have ended.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct IndexedSearch {
     /// Its path from the runs folder.
     pub folder: String,
@@ -36,7 +35,6 @@ pub struct IndexedSearch {
 /// The failed runs of a search that probably show one bug.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct SearchFailure {
     /// Its signature.
     pub symptom: String,

@@ -8,7 +8,6 @@ const MAX_SAMPLES: usize = 200;
 /// The state of a search that has not ended.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct SearchProgress {
     /// Since it began or resumed.
     pub seconds: f64,
@@ -26,7 +25,6 @@ pub struct SearchProgress {
 
 /// The counts of a search at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct SearchSample {
     /// Since it began or resumed.
     pub seconds: f64,

@@ -10,7 +10,6 @@ const VERSION: u32 = 1;
 /// One execution of a suite.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct IndexedSuite {
     version: u32,
     /// The name of its folder in `suites/`.
@@ -36,7 +35,6 @@ pub struct IndexedSuite {
 /// One case of a suite.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct SuiteCase {
     /// Its id.
     pub id: String,

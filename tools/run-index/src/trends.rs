@@ -15,7 +15,6 @@ const MAX_DISTANCE: usize = 2;
 
 /// The valid runs of one plan with the same settings on the same kind of machine.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct RunTrend<'a> {
     /// Identifies plan, settings and machine.
     pub id: String,
@@ -36,7 +35,6 @@ pub struct RunTrend<'a> {
 
 /// One metric over the runs of a trend.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct MetricSeries {
     /// Which metric.
     pub metric: Metric,
@@ -48,7 +46,6 @@ pub struct MetricSeries {
 
 /// The first run at which some metrics have a new level.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct ChangePoint {
     /// The index of that run; at least 1.
     pub at: usize,
@@ -58,7 +55,6 @@ pub struct ChangePoint {
 
 /// The medians of a metric before and after a change point.
 #[derive(Clone, Copy, Debug, serde::Serialize)]
-#[non_exhaustive]
 pub struct MetricChange {
     /// Which metric.
     pub metric: Metric,

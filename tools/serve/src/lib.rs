@@ -1,4 +1,4 @@
-//! `assize serve`: a read-only site over the index of runs.
+//! `assize serve`: a read-only website for browsing past runs, built on the index of runs.
 //!
 //! - `site`: maps each path to a page or a file. All links are relative, so the same pages work
 //!   as files.
@@ -6,7 +6,7 @@
 //! - `files`: which files of a run are shown, and which of them as HTML.
 //! - [`SiteServer`]: the site on loopback.
 //! - [`MetricsServer`]: a run's figures for Prometheus. Both are built on `http`.
-//! - [`LoadLog`]: how `assize load` gets onto the site.
+//! - [`LoadLog`]: lets the site show an `assize load` that is in progress.
 //! - [`export`]: writes the site into a folder.
 
 #![forbid(unsafe_code)]

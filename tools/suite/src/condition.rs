@@ -18,14 +18,15 @@ const OPERATORS: [(&str, &[Ordering]); 6] = [
 /// A comparison of the values at a dotted path with a constant. `*` in the path stands for every
 /// element, and a list counts as its length.
 #[derive(Clone, Debug)]
-pub(crate) struct Condition {
+pub struct Condition {
     text: String,
-    pub path: String,
+    pub(crate) path: String,
     accepted: &'static [Ordering],
     expected: Value,
 }
 
 impl Condition {
+    /// Reads a text such as `elections >= 3`.
     pub fn parse(text: &str) -> Option<Condition> {
         let split = |(operator, accepted): &(&str, &'static [Ordering])| Some((text.split_once(operator)?, *accepted));
         let ((path, expected), accepted) = OPERATORS.iter().find_map(split)?;

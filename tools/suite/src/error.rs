@@ -4,7 +4,6 @@ use std::fmt;
 
 /// Why a suite cannot be run or evaluated.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum SuiteError {
     /// The suite, a plan or a patch is invalid. The text includes the location and `error:`.
     BadData(String),

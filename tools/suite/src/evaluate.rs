@@ -25,7 +25,6 @@ pub(crate) const RUNS: &str = "runs";
 
 /// How to evaluate a suite.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Evaluator<'a> {
     /// How often each case runs on unchanged code.
     pub rounds: u32,

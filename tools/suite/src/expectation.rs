@@ -5,7 +5,7 @@ use report::{Finding, FindingKind, RunResults, Verdict};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::compat::expected_words;
+use crate::expected_words;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Expectation {

@@ -13,7 +13,6 @@ use crate::selection::Selection;
 
 /// The jobs for `--failed`, with notes on failures that cannot be repeated exactly.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct Failures {
     /// The jobs that repeat the failures.
     pub jobs: Vec<Job>,

@@ -26,7 +26,6 @@ const MIN_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// One execution of a case, as a child process.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Job {
     /// The id of the case; with `times`, followed by `/1`, `/2`, ...
     pub id: String,

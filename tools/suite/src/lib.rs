@@ -1,21 +1,22 @@
-//! Runs many cases as one test, and measures how good they are.
+//! `assize suite`: runs many test cases as one test, and measures how well they find bugs.
 //!
-//! - [`Suite`]: a suite file. It has [`Case`]s, and matrices of which a pairwise covering set is run.
+//! - [`Suite`]: a suite file, with [`Case`]s and matrices. A matrix runs enough combinations to
+//!   cover every pair of values.
 //! - [`Selection`] chooses cases, and turns them into [`Job`]s: cases whose plans were read.
 //! - [`Failures`]: the jobs that repeat what has failed in [`PastExecutions`].
-//! - [`Pool`] runs jobs, each as a child process; [`timetable`] predicts when.
+//! - [`Pool`] runs each job as a child process, and [`timetable`] predicts when each will run.
 //! - [`Execution`]: one execution of a suite, with its folder, its [`SuiteRecord`] and its reports.
-//! - [`evaluate`]: the cases against planted bugs or patches.
+//! - [`evaluate`]: runs the cases against planted bugs or patches, to see which they catch.
 
 mod case;
 mod child;
-mod compat;
 mod condition;
 mod coverage;
 mod error;
 pub mod evaluate;
 mod execution;
 mod expectation;
+mod expected_words;
 mod failures;
 mod file;
 mod job;
@@ -30,8 +31,7 @@ mod selection;
 mod tests;
 
 pub use case::Case;
-#[doc(hidden)]
-pub use compat::*;
+pub use condition::Condition;
 pub use coverage::Coverage;
 pub use error::SuiteError;
 pub use execution::Execution;

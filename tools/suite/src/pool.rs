@@ -16,7 +16,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// How jobs are run.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Pool {
     /// The binary `assize`.
     pub program: PathBuf,
@@ -28,7 +27,6 @@ pub struct Pool {
 
 /// A progress event from the pool.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum Progress<'a> {
     /// A case has its result.
     Finished {

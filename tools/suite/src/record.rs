@@ -24,7 +24,6 @@ pub(crate) const SUITES: &str = "suites";
 /// One execution of a suite.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct SuiteRecord {
     /// The version of this format.
     pub version: u32,
@@ -49,7 +48,6 @@ base::named_enum! {
     /// How far a case is, and how it ended.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(rename_all = "lowercase")]
-    #[non_exhaustive]
     pub enum CaseStatus {
         /// It has not started.
         #[default]
@@ -82,7 +80,6 @@ impl CaseStatus {
 /// One case of an execution.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct CaseRecord {
     /// Its id.
     pub id: String,

@@ -15,7 +15,6 @@ use crate::record::{GivenOptions, PastExecutions, is_repetition};
 
 /// Which cases to run, and what the command line changes in them.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Selection {
     /// A case must have one of these in its id. If there are none, every case does.
     pub filters: Vec<String>,

@@ -178,7 +178,6 @@ pub struct LoadConfig<'a> {
 
 /// The settings that [`LoadConfig`] lacks. The default changes nothing.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct LoadExtras {
     /// Stages of users, and a fixed number of requests.
     pub shape: LoadShape,
@@ -197,7 +196,6 @@ pub struct LoadExtras {
 }
 
 /// The results of the load: in total, by server and by agent.
-#[non_exhaustive]
 pub struct LoadResults {
     /// The whole load.
     pub outcome: LoadOutcome,
@@ -271,15 +269,7 @@ impl LoadOutcome {
 ///
 /// # Errors
 /// If the server cannot be reached, or its certificate is not trusted.
-pub fn run_load(config: &LoadConfig<'_>, on_tick: impl FnMut(&Tick)) -> Result<LoadOutcome, RunError> {
-    run_load_with(config, &LoadExtras::default(), on_tick).map(|results| results.outcome)
-}
-
-/// Like [`run_load`], with the settings in `extras`.
-///
-/// # Errors
-/// As [`run_load`].
-pub fn run_load_with(
+pub fn run_load(
     config: &LoadConfig<'_>,
     extras: &LoadExtras,
     mut on_tick: impl FnMut(&Tick),

@@ -9,7 +9,6 @@ use crate::FixedRequest;
 
 /// The settings of HTTP/2, gRPC and WebSocket. The method `GRPC` or `WS` chooses the latter two.
 #[derive(Clone, Default)]
-#[non_exhaustive]
 pub struct LoadProtocol {
     /// HTTP/2, and the schema of gRPC.
     pub settings: ProtocolSettings,

@@ -14,7 +14,6 @@ const STATE_LIMIT_GROWTH: u64 = 4;
 
 /// How soon one search found a bug. Every field is `None` if it found none.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct BugTiming {
     /// CPU seconds until it was found.
     pub seconds: Option<f64>,

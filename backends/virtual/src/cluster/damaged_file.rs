@@ -30,7 +30,7 @@ impl VirtualCluster<'_> {
         // The damage does not excuse an earlier panic.
         let earlier = self.finding(node).filter(Finding::is_failure);
         let scope = self.damage_scope(node);
-        let result = self.shared.borrow_mut().world.world_mut().map(|it| it.damage_data(node.index(), damage, &scope));
+        let result = self.shared.borrow_mut().world.world_mut().map(|it| it.damage_file(node.index(), damage, &scope));
         match result.unwrap_or(Ok(None)) {
             Ok(Some(result)) => {
                 if let Some(earlier) = earlier {

@@ -19,7 +19,7 @@ impl FlowNetwork for VirtualCluster<'_> {
     }
 
     fn end_flow(&mut self, fault: u32, flow: &Flow) -> Result<u64, String> {
-        self.shared.borrow_mut().world.world_mut().ok_or(NO_NETWORK)?.try_end_flow(fault, flow.to)
+        self.shared.borrow_mut().world.world_mut().ok_or(NO_NETWORK)?.end_flow(fault, flow.to)
     }
 
     fn end_call_flow(&mut self, fault: u32, flow: &Flow) -> Result<CallFilter, String> {

@@ -24,7 +24,7 @@ pub(super) struct ServiceUpgrade {
 }
 
 pub(super) fn new_image(fault: &Injection) -> Option<String> {
-    fault.spec().effect.rolling_restart()?.image.clone()
+    fault.spec.effect.rolling_restart()?.image.clone()
 }
 
 /// Adds their roots to the disks. `images` are by their names, and `nodes` is the folder of the logs.
@@ -53,7 +53,7 @@ pub(super) fn prepare(
 }
 
 fn possible_targets(fault: &Injection, nodes: usize) -> Vec<NodeId> {
-    match fault.spec().target {
+    match fault.spec.target.clone() {
         FaultTarget::Node(node) => vec![node],
         FaultTarget::Role { nodes, .. } => nodes,
         _ => NodeId::all(nodes).collect(),

@@ -9,7 +9,6 @@ use super::{Logs, POLL, SEND, all_records};
 
 /// What is allowed in a history of logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LogRemarks {
     /// The acknowledged records that no poll has returned.
     pub unseen: usize,

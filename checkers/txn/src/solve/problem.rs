@@ -38,7 +38,7 @@ impl Data {
     }
 
     /// For lists, where everything is known but the order of unread appends.
-    pub fn from_lists(transactions: &Transactions, facts: &Facts) -> Data {
+    pub fn new(transactions: &Transactions, facts: &Facts) -> Data {
         let mut data = Data::with_live_members(facts);
         data.edges = facts.edges.clone();
         let mut writer = vec![u32::MAX; transactions.sizes().1];

@@ -44,8 +44,8 @@ pub fn leave_out(
         match support.obstacle(&injection, || unsupported(&injection, plan)) {
             Some(Unsupported { reason, hint }) => left_out.push(SkippedFault {
                 id: injection.id,
-                kind: injection.spec().kind_name().to_string(),
-                target: injection.spec().target.to_string(),
+                kind: injection.spec.kind_name().to_string(),
+                target: injection.spec.target.to_string(),
                 why: reason,
                 way_out: hint,
             }),
@@ -83,7 +83,7 @@ impl FaultSupport {
         injection: &Injection,
         ask_backend: impl FnOnce() -> Option<Unsupported>,
     ) -> Option<Unsupported> {
-        let rejection = match injection.spec().effect.commands() {
+        let rejection = match injection.spec.effect.commands() {
             Some(_) => self.virtual_time.then(|| {
                 Unsupported::new("no command can reach nodes in virtual time", "use a built-in kind of fault")
             }),
@@ -93,9 +93,9 @@ impl FaultSupport {
     }
 
     fn unsupported_by_plan(&self, injection: &Injection) -> Option<Unsupported> {
-        let FaultSpec { kind, effect, .. } = injection.spec();
+        let FaultSpec { kind, effect, .. } = &injection.spec;
         // A backend that can reset connections has the mechanism of all flows.
-        let mechanism = if injection.spec().flows().is_some() { fault::RESET.name } else { kind.name };
+        let mechanism = if injection.spec.flows().is_some() { fault::RESET.name } else { kind.name };
         if effect.mechanism().is_some() && self.mechanisms.iter().all(|supported| supported.name != mechanism) {
             return Some(Unsupported::new("this testbed has no mechanism for it", "choose another `testbed`"));
         }
@@ -111,7 +111,7 @@ impl FaultSupport {
     }
 
     fn unsupported_event(&self, injection: &Injection) -> Option<Unsupported> {
-        let fault::Trigger { event, from_start, .. } = injection.spec().trigger?;
+        let fault::Trigger { event, from_start, .. } = *injection.spec.trigger.as_ref()?;
         let starts_processes = matches!(self.system.info().launch, sut::Launch::Processes { .. });
         let has_live_logs = starts_processes && !self.has_remote_nodes && !self.virtual_time;
         let reason = match event {

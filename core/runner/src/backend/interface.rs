@@ -30,8 +30,6 @@ use crate::run_folder::event::Event;
 use crate::run_folder::node_text::error_excerpt;
 use crate::run_folder::record::LeaderRecord;
 
-mod compat;
-
 /// Runs the nodes of a system. The runner assumes nothing about where they are.
 pub trait Backend {
     /// Runs a plan from the start of its nodes to the final reads, and stops the nodes however it
@@ -63,7 +61,6 @@ pub trait Backend {
 
 /// An observation that shows whether a fault action took effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct FaultEvidence {
     /// The observation in words.
     pub text: String,
@@ -106,7 +103,6 @@ impl FaultEvidence {
     }
 
     /// The evidence of an action that has failed because its node has ended. That is an effect.
-    #[doc(hidden, alias = "internal")]
     pub fn exit_during_action(node: NodeId, name: &str) -> FaultEvidence {
         FaultEvidence::new(true, format!("{node} ended by itself during `{name}`"))
     }
@@ -120,7 +116,6 @@ impl FaultEvidence {
 
 /// A fault whose target has been resolved to nodes.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct ResolvedFault {
     /// Its number in the schedule.
     pub id: u32,
@@ -292,8 +287,6 @@ pub trait Cluster {
     fn call_log(&self) -> Option<Rc<RefCell<CallLog>>> {
         None
     }
-
-    compat::released_cluster_methods!();
 }
 
 /// A [`Cluster`] whose replicas can be read during the load.
@@ -329,6 +322,36 @@ pub trait Restartable {
     /// How a node has ended by itself, unless a fault holds it down.
     fn own_exit(&mut self, _node: NodeId) -> Option<crate::backend::logs::NodeExit> {
         None
+    }
+}
+
+/// Uses the cluster's capability if it has one. Otherwise a stop is a kill, and a node is ready as
+/// soon as it has started.
+impl Restartable for dyn Cluster + '_ {
+    fn begin_stop(&mut self, node: NodeId) -> Vec<FaultEvidence> {
+        match self.as_restartable() {
+            Some(cluster) => cluster.begin_stop(node),
+            None => self.apply(&[FaultAction::Kill(node)]),
+        }
+    }
+
+    fn has_process(&mut self, node: NodeId) -> bool {
+        self.as_restartable().is_some_and(|cluster| cluster.has_process(node))
+    }
+
+    fn start_again(&mut self, node: NodeId, bin: Option<&str>) -> Vec<FaultEvidence> {
+        if let Some(cluster) = self.as_restartable() {
+            return cluster.start_again(node, bin);
+        }
+        let mut evidence = self.apply(&[FaultAction::Start(node)]);
+        if bin.is_some() {
+            evidence.push(FaultEvidence::new(false, format!("the binary of {node} cannot be replaced here")));
+        }
+        evidence
+    }
+
+    fn poll_readiness(&mut self, node: NodeId) -> Option<Result<(), NotReady>> {
+        self.as_restartable().map_or(Some(Ok(())), |cluster| cluster.poll_readiness(node))
     }
 }
 

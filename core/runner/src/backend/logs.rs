@@ -9,11 +9,9 @@ use signal_hook::consts::SIGSEGV;
 use sut::RunError;
 use sut::log_scan::{self, Finding as LogMatch, FindingKind as LogMatchKind};
 
-pub use self::compat::{node_finding, problem, problem_in_logs};
 use crate::run_folder::folder::{log_tail, node_logs, short_path};
 use crate::run_folder::node_text;
 
-mod compat;
 mod frames;
 
 /// The file of a run folder that says where the threads of a system were that did not recover.
@@ -38,7 +36,6 @@ pub fn tails(node: &str, log: &Path) -> Vec<EvidenceLine> {
 }
 
 /// The line that a node's logs keep repeating at their end, if there is one.
-#[doc(hidden, alias = "internal")]
 pub fn repeated_line(log: &Path) -> Option<String> {
     let in_file = |file: &PathBuf| node_text::repeated_line(&log_tail(file, 0, node_text::RECENT_LINES));
     node_logs(log).iter().find_map(in_file)
@@ -63,14 +60,12 @@ pub fn log_ending(log: &Path) -> String {
 
 /// How a node has ended without a fault.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct NodeExit {
     /// For the report: `` exit code 1 of its program `db` ``.
     pub description: String,
     /// The signal that has killed it, if that is known.
     pub signal: Option<i32>,
     /// Whether its exit code is known to be 0.
-    #[doc(hidden, alias = "internal")]
     pub is_success: bool,
 }
 
@@ -130,7 +125,6 @@ pub fn check_node(
 }
 
 /// The field of a node's exit in which a backend may give its time, in nanoseconds of the run.
-#[doc(hidden, alias = "internal")]
 pub const EXIT_TIME: &str = "exit_ns";
 
 /// Rust and Python write the message of a panic or an exception in the next line that is not indented.
@@ -177,10 +171,6 @@ mod tests {
         assert_eq!(kind(NodeExit::new("a crash".into(), Some(SIGSEGV))), FindingKind::NodeExit);
         let exit = NodeExit::new("exit code 1".into(), None).with_program(Some("SIGSEGV-watcher"));
         assert_eq!(kind(exit), FindingKind::DiskFull);
-
-        let released = |exit: &str| node_finding(NodeId(0), &log, Some(exit.into()), |_, _| false).unwrap().kind;
-        assert_eq!(released("signal 11"), FindingKind::NodeExit);
-        assert_eq!(released("exit code 1"), FindingKind::DiskFull);
     }
 
     #[test]
@@ -190,7 +180,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let log = folder.path().join("log");
         std::fs::write(&log, String::from_iter(messages.map(traceback)) + "panic: torn\n").unwrap();
-        let evidence = problem(NodeId(0), &log, None, |_| false).unwrap().evidence;
+        let evidence = check_node(NodeId(0), &log, None, |_, _| false).unwrap().to_problem().evidence;
         let quotes = Vec::from_iter(evidence.iter().filter_map(|line| line.rsplit("log:").next()));
         let expected = [
             "85: panic: torn",

@@ -44,7 +44,6 @@ pub enum OnlineFinding {
 
 /// A violation that was found while the load ran.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Violation {
     /// When it was certain, on the run's clock.
     pub at: Time,
@@ -69,7 +68,7 @@ pub fn watch(
 ) {
     let mut checker = CheckerFeed { initial, object, tickets: BTreeMap::new(), has_seen_corrupt_value: false };
     while !stop.load(Ordering::Relaxed) {
-        let poll = AssertUnwindSafe(|| tails.poll_bodies(&mut |event, body| checker.take(event, &body, report)));
+        let poll = AssertUnwindSafe(|| tails.poll(&mut |event, body| checker.take(event, &body, report)));
         let reason = match catch_unwind(poll) {
             Ok(Ok(true)) => {
                 let progress = checker.object.progress();

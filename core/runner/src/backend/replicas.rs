@@ -2,7 +2,7 @@
 
 mod comparison;
 mod listing;
-mod logs;
+pub(crate) mod logs;
 
 pub(crate) use comparison::ReplicaComparison;
 pub(crate) use listing::{Listing, parse};

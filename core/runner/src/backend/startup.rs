@@ -99,7 +99,6 @@ pub trait NodeLauncher {
 
 /// Why a probe failed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct NotReady {
     /// The reason in words.
     pub reason: String,

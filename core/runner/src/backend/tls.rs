@@ -8,11 +8,6 @@ use base::io_error::explain;
 use load::{Authorities, Tls};
 use sut::{RunError, Site, System, TlsSettings};
 
-mod compat;
-
-#[doc(hidden)]
-pub use compat::{handshake, handshake_after};
-
 /// The timeout of the first connection or handshake with a node.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -32,7 +32,7 @@ pub fn hlog(registry: &Registry, path: &Path, history: &History) -> String {
             (Span { start: Time(due().min().unwrap_or(0)), end: Time(due().max().map_or(0, |last| last + 1)) }, 0.0)
         }
     };
-    measure::hlog_with_steps(operations(), span, began, &analysis::step_names(registry, path))
+    measure::hlog(operations(), span, began, &analysis::step_names(registry, path))
 }
 
 /// The metrics of the run's report. A killed run has no report yet, so it is checked first.

@@ -32,7 +32,6 @@ const READ_HINT: &str = "; look at `client.get` in the plan: `json` says where i
 
 /// Checks histories with the settings of one plan.
 #[derive(Clone, Default)]
-#[non_exhaustive]
 pub struct HistoryChecker {
     /// The initial value of every register; `None` for nil.
     pub initial: Option<String>,

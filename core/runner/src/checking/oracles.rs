@@ -25,7 +25,6 @@ mod test_results;
 /// The findings of all oracles.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct OracleFindings {
     /// One check for each oracle that applies to the run.
     pub checks: Vec<Check>,

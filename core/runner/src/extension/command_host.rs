@@ -114,7 +114,6 @@ pub trait Foreground: Send + Sync {
 
 /// One start of a command.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct HostCommand {
     /// The service in which it runs; `None` beside the clients.
     pub service: Option<String>,

@@ -49,7 +49,6 @@ struct Rejection {
 
 /// How far a fault has got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum FaultState {
     /// It was requested, and is not in force yet.
     Starting,
@@ -81,7 +80,6 @@ impl FaultState {
 
 /// What is known of a fault.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct FaultStatus {
     /// How far it has got.
     pub state: FaultState,
@@ -128,7 +126,7 @@ impl FaultControl {
         let id = injection.id;
         let mut status = FaultStatus::new(FaultState::Starting, FaultRecord::beginning(&injection, Time::ZERO));
         status.owners = owners.to_vec();
-        status.is_optional = injection.spec().optional;
+        status.is_optional = injection.spec.optional;
         self.request_count += 1;
         self.statuses.insert(id, status);
         self.open_requests.insert(id, owners.to_vec());

@@ -14,7 +14,6 @@ const SCHEDULE_KEYS: [&str; 3] = ["at", "from_start", "failover"];
 
 /// A fault that a hook wants.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct FaultRequest {
     /// The fault.
     pub spec: FaultSpec,
@@ -74,7 +73,7 @@ impl FaultCatalog {
             id: self.last_id + number,
             at: Duration::ZERO,
             lasts: request.lasts,
-            fault: request.spec.into(),
+            spec: request.spec,
             seed: self.seed.nth(number.into()),
         }
     }
@@ -96,20 +95,20 @@ pub(crate) fn check_faults(section: &Table<'_>, system: &System, faults: &[Injec
 fn check_options(section: &Table<'_>, system: &System, faults: &[Injection]) {
     if let sut::Launch::Processes { ports, .. } = &system.info().launch {
         let names = Vec::from_iter(ports.iter().map(|port| port.name.as_str()));
-        let named = faults.iter().filter_map(|injection| injection.spec().flows()?.port.clone());
+        let named = faults.iter().filter_map(|injection| injection.spec.flows()?.port.clone());
         for port in named.filter(|port| port.parse::<u16>().is_err() && !names.contains(&port.as_str())) {
             section.error("", format!("there is no port `{port}`"), format!("write a number, or {}", names.join(", ")));
         }
     }
     let actions = system.actions();
-    for spec in faults.iter().map(Injection::spec).filter(|_| !actions.is_empty()) {
+    for spec in faults.iter().map(|injection| &injection.spec).filter(|_| !actions.is_empty()) {
         let action = spec.effect.mechanism().and_then(|it| it.downcast_ref::<fault::OperatorAction>());
         if let Some(name) = action.and_then(|action| action.name.as_ref()).filter(|name| !actions.contains(name)) {
             section.error("", format!("the system has no action `{name}`"), format!("known: {}", actions.join(", ")));
         }
     }
     let has_containers = system.transport() == sut::Transport::Containers;
-    let has_image = |fault: &Injection| fault.spec().effect.rolling_restart().is_some_and(|it| it.image.is_some());
+    let has_image = |fault: &Injection| fault.spec.effect.rolling_restart().is_some_and(|it| it.image.is_some());
     if !has_containers && faults.iter().any(has_image) {
         section.error("at", "only a Compose service has an `image` to replace", "name the new program in `bin`");
     }
@@ -124,12 +123,12 @@ fn check_options(section: &Table<'_>, system: &System, faults: &[Injection]) {
 
 /// The binaries onto which rolling restarts upgrade the nodes.
 pub(crate) fn upgrade_binaries(faults: &[Injection]) -> impl Iterator<Item = String> {
-    faults.iter().filter_map(|injection| injection.spec().effect.rolling_restart()?.bin.clone())
+    faults.iter().filter_map(|injection| injection.spec.effect.rolling_restart()?.bin.clone())
 }
 
 /// The binaries and images of all upgrades.
 fn new_versions(faults: &[Injection]) -> impl Iterator<Item = String> {
-    faults.iter().filter_map(|injection| injection.spec().effect.rolling_restart()?.new_version().map(String::from))
+    faults.iter().filter_map(|injection| injection.spec.effect.rolling_restart()?.new_version().map(String::from))
 }
 
 fn to_toml(value: &Value) -> Result<String, String> {

@@ -42,7 +42,6 @@ pub trait RunHook: Send + Sync {
 
 /// The stages of a run for its hooks, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum HookStage {
     /// The nodes are ready, and no operation has been sent.
     Before,
@@ -56,7 +55,6 @@ pub enum HookStage {
 
 /// Whether a hook has finished the current stage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum HookStatus {
     /// It has more to do.
     Busy,
@@ -65,7 +63,6 @@ pub enum HookStatus {
 }
 
 /// What a hook can see and do in one poll.
-#[non_exhaustive]
 pub struct HookContext<'a> {
     /// The run's clock.
     pub now: Time,

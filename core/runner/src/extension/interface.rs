@@ -33,7 +33,6 @@ type StartScript = fn(&ExtensionSettings, &ScriptInput<'_>) -> Option<Box<dyn Wo
 
 /// The registry entry of a top-level section of the plan that the runner does not know.
 #[derive(Clone, Copy)]
-#[non_exhaustive]
 pub struct Extension {
     /// The name of the section.
     pub name: &'static str,
@@ -80,7 +79,6 @@ impl Extension {
 }
 
 /// The input of an extension's `read` function, which reports errors to the tables.
-#[non_exhaustive]
 pub struct ExtensionInput<'a> {
     /// The extension's section.
     pub section: Table<'a>,
@@ -95,7 +93,6 @@ pub struct ExtensionInput<'a> {
 }
 
 /// The input of an extension's `hook` function.
-#[non_exhaustive]
 pub struct HookInput<'a> {
     /// The settings that the extensions have read.
     pub settings: &'a ExtensionSettings,
@@ -118,7 +115,6 @@ pub struct HookInput<'a> {
 /// How the text of a setting is treated before it is read and stored. In every kind, `{plan_dir}`
 /// is the folder of the plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum TextKind {
     /// A shell command, whose words may name files beside the plan.
     Command,

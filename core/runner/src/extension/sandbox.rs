@@ -18,7 +18,6 @@ pub trait ServiceSandbox {
 
     /// The files of a service that have the header of an SQLite database, by their paths on this machine.
     /// Only the run's own files count.
-    #[doc(hidden, alias = "internal")]
     fn database_files(&self, _service: &str) -> Vec<PathBuf> {
         Vec::new()
     }
@@ -27,7 +26,6 @@ pub trait ServiceSandbox {
     ///
     /// # Errors
     /// If the file cannot be taken out of its image.
-    #[doc(hidden, alias = "internal")]
     fn announce_change(&mut self, _file: &Path) -> Result<(), String> {
         Ok(())
     }
@@ -46,7 +44,6 @@ pub trait ServiceSandbox {
 
     /// Names the services that a reset starts before the others, unless the system has an order of its own.
     /// A store that recovers from the kill is slower than at its first start.
-    #[doc(hidden, alias = "internal")]
     fn start_first(&mut self, _services: &[String]) {}
 
     /// How that reset has ended; `None` while the services are starting.
@@ -63,7 +60,6 @@ pub trait ServiceSandbox {
 
 /// How a service was started, and where it listens. It may hold secrets.
 #[derive(Clone, Default)]
-#[non_exhaustive]
 pub struct RunningService {
     /// Its name, or that of its node.
     pub name: String,

@@ -23,7 +23,6 @@ pub trait WorkloadScript: Generator {
 
 /// The stages of a script, in their order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum ScriptStage {
     /// In place of the warm-up.
     #[default]
@@ -38,7 +37,6 @@ pub enum ScriptStage {
 
 /// What [`ScriptStage::Check`] has seen, or in a trial [`ScriptStage::Prepare`].
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct ScriptOutcome {
     /// For each acknowledged write, whether it could be looked for.
     pub reads: Vec<Result<(), String>>,
@@ -49,7 +47,6 @@ pub struct ScriptOutcome {
 }
 
 /// The run for which a script is made.
-#[non_exhaustive]
 pub struct ScriptInput<'a> {
     /// The run's seed.
     pub seed: Seed,

@@ -26,7 +26,6 @@ pub trait TestServer: Send + Sync {
 
 /// One start of a test command.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct TestStart {
     /// Counts the starts of all commands. It names the command as an owner of faults.
     pub number: u64,
@@ -39,7 +38,6 @@ pub struct TestStart {
 }
 
 /// What a server can see and do.
-#[non_exhaustive]
 pub struct TestContext<'a> {
     /// The run's clock.
     pub now: Time,

@@ -12,7 +12,6 @@ use history::{AdminOperation, Outcome};
 use sut::{LinkCounters, RunError};
 
 use self::after_start::RestartHooks;
-use self::compat::FallbackMechanisms;
 use self::down_limit::DownLimit;
 use self::events::EventFaults;
 use self::probe_guard::ProbeGuard;
@@ -34,10 +33,10 @@ use crate::run_folder::output_line::OutputLine;
 use crate::run_folder::record::{AdminRecord, FaultRecord, LeaderRecord};
 
 mod after_start;
-mod compat;
 mod down_limit;
 mod early_stop;
 mod events;
+mod missing_mechanism;
 mod move_orders;
 mod probe_guard;
 mod recovery;
@@ -72,7 +71,6 @@ pub struct FaultScheduler {
     grace_periods: Vec<Duration>,
     in_force: ActiveFaults,
     open: BTreeMap<u32, ActiveFault>,
-    fallback: FallbackMechanisms,
     /// The ids of open faults that are still being healed. No fault begins meanwhile.
     healing: BTreeSet<u32>,
     /// Admin operations not yet sent. Each waits for its time and for the previous one to complete.
@@ -133,7 +131,7 @@ impl FaultScheduler {
     /// Before [`begin`](FaultScheduler::begin), only faults that wait from the start can happen.
     pub fn new(faults: &[Injection], admin: &[AdminStep]) -> FaultScheduler {
         let (early, planned): (Vec<_>, _) =
-            faults.iter().cloned().partition(|it| it.spec().trigger.is_some_and(|trigger| trigger.from_start));
+            faults.iter().cloned().partition(|it| it.spec.trigger.as_ref().is_some_and(|trigger| trigger.from_start));
         FaultScheduler {
             start: None,
             next_poll: Time::ZERO,
@@ -146,7 +144,6 @@ impl FaultScheduler {
             grace_periods: Vec::new(),
             in_force: ActiveFaults::default(),
             open: BTreeMap::new(),
-            fallback: FallbackMechanisms::default(),
             healing: BTreeSet::new(),
             admin: admin.to_vec().into(),
             pending_admin: None,
@@ -276,7 +273,7 @@ impl FaultScheduler {
         }
         while self.next_transition() <= now {
             let Some(FaultTransition { begins, injection, hit, .. }) = self.transitions.pop_front() else { break };
-            let awaited_trigger = if hit.is_none() { injection.spec().trigger } else { None };
+            let awaited_trigger = if hit.is_none() { injection.spec.trigger.clone() } else { None };
             match awaited_trigger {
                 // The end of a rolling restart does not shorten a grace period.
                 _ if !begins && self.is_stopping_node(injection.id, now) => {
@@ -288,7 +285,7 @@ impl FaultScheduler {
                     });
                 }
                 _ if !begins => self.end_fault(injection.id, cluster, journal)?,
-                _ if self.awaits_scrape(&injection.spec(), cluster) => self.postpone(injection, hit, now),
+                _ if self.awaits_scrape(&injection.spec, cluster) => self.postpone(injection, hit, now),
                 Some(trigger) => self.arm(injection, trigger, cluster, journal),
                 None => self.begin_fault(injection, hit, cluster, journal)?,
             }
@@ -432,7 +429,7 @@ impl FaultScheduler {
 
     /// Schedules the end of a fault's wait for its event, once the start of the load is known.
     fn schedule_deadline(&mut self, injection: Injection) {
-        if let Some((start, trigger)) = self.start.zip(injection.spec().trigger) {
+        if let Some((start, trigger)) = self.start.zip(injection.spec.trigger.as_ref()) {
             let at = trigger.until.saturating_add(start.since(Time::ZERO));
             self.schedule(FaultTransition { at, begins: false, injection, hit: None });
         }
@@ -446,27 +443,28 @@ impl FaultScheduler {
         journal: &mut Journal<'_>,
     ) -> Result<(), RunError> {
         let (now, elapsed) = (cluster.now(), cluster.now().since(Time::ZERO));
-        let (leader, trigger) = (cluster.leader(), injection.spec().trigger);
+        let leader = cluster.leader();
+        let trigger = injection.spec.trigger.clone();
         if let Some(hit) = &hit
             && trigger.as_ref().is_some_and(|it| it.targets_event_node)
         {
-            injection.set_target(FaultTarget::Node(hit.node));
+            injection.spec.target = FaultTarget::Node(hit.node);
         }
         let awaits_leader =
-            injection.spec().target == FaultTarget::Leader && leader.is_none() && cluster.expects_leader();
+            injection.spec.target == FaultTarget::Leader && leader.is_none() && cluster.expects_leader();
         if !self.healing.is_empty() || (awaits_leader && elapsed < injection.at.saturating_add(LEADER_TIMEOUT)) {
             self.postpone(injection, hit, now);
             return Ok(());
         }
-        if matches!(injection.spec().target, FaultTarget::Leader | FaultTarget::Follower) && leader.is_none() {
+        if matches!(injection.spec.target, FaultTarget::Leader | FaultTarget::Follower) && leader.is_none() {
             let reason = random_target_note(&injection, cluster.expects_leader());
             if self.loosely_aimed.contains(&injection.id) {
                 journal.note(reason)?;
             } else {
-                let name = format!("{} {}", injection.spec().kind_name(), injection.spec().target);
+                let name = format!("{} {}", injection.spec.kind_name(), injection.spec.target);
                 journal.untested(report::Untested::new(report::UntestedKind::MissedTarget, name, reason))?;
             }
-            injection.set_target(FaultTarget::Random);
+            injection.spec.target = FaultTarget::Random;
         }
         let actions = injection.actions(&fault::ClusterView::new(cluster.nodes(), leader));
         if let Some(why) = self.reason_to_skip(&injection, &actions, cluster) {
@@ -479,7 +477,7 @@ impl FaultScheduler {
             return Ok(());
         }
         if self.control.is_requested(injection.id)
-            && !self.probe_guard.may_begin(injection.id, &injection.spec(), &actions, cluster)
+            && !self.probe_guard.may_begin(injection.id, &injection.spec, &actions, cluster)
         {
             self.postpone(injection, hit, now);
             return Ok(());
@@ -488,12 +486,12 @@ impl FaultScheduler {
         let began = if elapsed > injection.at + POLL_INTERVAL / 2 { elapsed } else { injection.at };
         let end = began.saturating_add(injection.lasts);
         self.schedule(FaultTransition { at: end, begins: false, injection: injection.clone(), hit: None });
-        log::debug!("fault #{} begins: {} {}", injection.id, injection.spec().kind_name(), injection.spec().target);
+        log::debug!("fault #{} begins: {} {}", injection.id, injection.spec.kind_name(), injection.spec.target);
         let mut active = self.inject(&injection, actions, cluster);
         if let Some(hit) = &hit {
             active.record.set_trigger(&hit.text);
         }
-        journal.fault_began(&active.record, &FaultFacts::from_spec(injection.id, &injection.spec(), hit.as_ref()))?;
+        journal.fault_began(&active.record, &FaultFacts::from_spec(injection.id, &injection.spec, hit.as_ref()))?;
         // `follow_requests` waits until a requested fault has taken effect.
         let state = if self.control.is_requested(injection.id) { FaultState::Starting } else { FaultState::Active };
         self.control.update(&active.record, state);
@@ -512,7 +510,7 @@ impl FaultScheduler {
         actions: &[FaultAction],
         cluster: &dyn Cluster,
     ) -> Option<&'static str> {
-        let spec = injection.spec();
+        let spec = &injection.spec;
         let restarting = self.nodes_in_restart();
         let hits_restart =
             spec.effect.rolling_restart().is_none() && taken_down(actions).any(|it| restarting.contains(&it));
@@ -560,7 +558,7 @@ impl FaultScheduler {
         let now = cluster.now();
         let before = if links(&actions).next().is_some() { cluster.traffic() } else { Traffic::new() };
         let packets_before = packet_rules(&actions).next().map(|_| cluster.packet_traffic()).unwrap_or_default();
-        let fault = ResolvedFault { id: injection.id, spec: injection.spec(), actions };
+        let fault = ResolvedFault { id: injection.id, spec: injection.spec.clone(), actions };
         let effect = &fault.spec.effect;
         let restart = effect
             .rolling_restart()
@@ -573,10 +571,7 @@ impl FaultScheduler {
         };
         let injected = cluster.inject_fault(&fault);
         let has_mechanism = injected.is_some();
-        observed.extend(injected.unwrap_or_else(|| match effect.mechanism() {
-            Some(_) => vec![FaultEvidence::new(false, format!("`{effect}` is not possible here"))],
-            None => self.fallback.inject(cluster, &fault),
-        }));
+        observed.extend(injected.unwrap_or_else(|| missing_mechanism::evidence_at_start(&fault)));
         let record = FaultRecord {
             nodes: affected_nodes(&fault.actions),
             evidence: observed.iter().map(|evidence| evidence.text.clone()).collect(),
@@ -628,9 +623,10 @@ impl FaultScheduler {
         if self.healing.insert(id) && open.fault.spec.effect.commands().is_none() {
             open.end_evidence = cluster.apply(&self.in_force.end(id));
         }
-        let healed = match open.has_mechanism {
-            true => self.probe_guard.heal(&open.fault, cluster)?,
-            false => self.fallback.heal(cluster, &open.fault)?,
+        let healed = if open.has_mechanism {
+            self.probe_guard.heal(&open.fault, cluster)?
+        } else {
+            Some(missing_mechanism::evidence_at_end(&open.fault))
         };
         let Some(healed) = healed else { return Ok(()) };
         self.healing.remove(&id);
@@ -780,7 +776,7 @@ fn random_target_note(injection: &Injection, expects_leader: bool) -> String {
         true => "no single node reported itself as leader; check `system.leader`",
         false => "assize cannot see who leads this system (for `kind = \"command\"`, set `system.leader`)",
     };
-    format!("fault #{} hits a random node instead of the {}: {why}", injection.id, injection.spec().target)
+    format!("fault #{} hits a random node instead of the {}: {why}", injection.id, injection.spec.target)
 }
 
 #[cfg(test)]

@@ -7,7 +7,6 @@ use plan::reference::{Section, field};
 
 /// How the end of a run is tested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RecoverySettings {
     /// Whether the system must accept a write and answer a read at the end.
     pub required: bool,

@@ -10,7 +10,6 @@ use proto::{Target, TimerId, Token};
 
 /// One operation of a trial.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Exchange {
     /// The operation.
     pub invocation: Invocation,
@@ -32,7 +31,6 @@ pub struct Exchange {
 
 /// Bytes between the client and one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Transfer {
     /// The node.
     pub node: NodeId,

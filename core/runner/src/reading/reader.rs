@@ -89,28 +89,9 @@ impl Registry {
         edit: &dyn Fn(&mut Document) -> Result<(), Diagnostics>,
         readers: &[Extension],
     ) -> Result<RunPlan, Diagnostics> {
-        self.read_local_plan(source, edit, &|extension, input| {
+        let read_section = |extension: &Extension, input: &ExtensionInput<'_>| {
             read_extension(readers.iter().find(|reader| reader.name == extension.name).unwrap_or(extension), input)
-        })
-    }
-
-    /// Redacts the literal values of the settings of kind [`TextKind::Password`].
-    pub fn redact_passwords(&self, document: &mut Document) {
-        secrets::redact_passwords(document, &|it| paths::kind_of(it, self) == Some(TextKind::Password));
-    }
-
-    /// Takes the secrets out of `--set` options, wherever a plan may use `{env.NAME}` instead.
-    pub fn override_secrets(&self) -> plan::OverrideSecrets {
-        secrets::override_secrets(&self.sections_with_secrets())
-    }
-
-    /// Reads a plan with the files and the environment of this machine.
-    pub(crate) fn read_local_plan(
-        &self,
-        source: &PlanSource<'_>,
-        edit: &dyn Fn(&mut Document) -> Result<(), Diagnostics>,
-        read_extension: ReadExtension<'_>,
-    ) -> Result<RunPlan, Diagnostics> {
+        };
         let attach = |document: &mut Document, name: &str| {
             edit(document)?;
             secrets::read_environment(document, &self.sections_with_secrets(), &|name| std::env::var(name).ok());
@@ -121,7 +102,7 @@ impl Registry {
             }
             files::attach(document, name)
         };
-        let read = |source: &PlanSource<'_>| self.read_with(source, &attach, read_extension);
+        let read = |source: &PlanSource<'_>| self.read_with(source, &attach, &read_section);
         let plan = read(source).map_err(Redact::redacted)?;
         let plan = testbed_choice::improve(self, plan, source, &read);
         // Nodes and clients in virtual time inherit no variables, so a search need not pay for redacting them.
@@ -136,6 +117,16 @@ impl Registry {
             self.read_stored_plan(&plan.effective)?;
         }
         Ok(plan)
+    }
+
+    /// Redacts the literal values of the settings of kind [`TextKind::Password`].
+    pub fn redact_passwords(&self, document: &mut Document) {
+        secrets::redact_passwords(document, &|it| paths::kind_of(it, self) == Some(TextKind::Password));
+    }
+
+    /// Takes the secrets out of `--set` options, wherever a plan may use `{env.NAME}` instead.
+    pub fn override_secrets(&self) -> plan::OverrideSecrets {
+        secrets::override_secrets(&self.sections_with_secrets())
     }
 
     /// Reads the plan of a finished run, without the files that it names: they may be gone, and the
@@ -342,7 +333,7 @@ impl Registry {
     ) -> ScheduleSections {
         let (section, length, nodes) = (root.section("faults"), load.phases.load, topology.nodes);
         let fault::Schedule { injections: mut faults, lacks_random_faults } =
-            fault::Schedule::for_topology(&self.fault_kinds(), &section, seed.derive("faults"), length, topology);
+            fault::Schedule::from_plan(&self.fault_kinds(), &section, seed.derive("faults"), length, topology);
         let fault::MoveSchedule { moves, injections, .. } =
             fault::MoveSchedule::from_plan(&self.fault_kinds(), &section, seed.derive("faults"), length, topology);
         let written = Vec::from_iter(section.tables("at").iter().map(|entry| entry.get("at").unwrap_or_default()));
@@ -460,7 +451,6 @@ impl PlanSections {
             faults: schedule.faults,
             moves: schedule.moves,
             fault_policy: self.fault_policy,
-            explore: extensions.get().cloned().unwrap_or_default(),
             extensions,
             oracles: checks.oracles,
             shows_logs: checks.shows_logs,

@@ -26,7 +26,6 @@ const BATCH_CALLS: usize = 1000;
 
 /// One call, with its reply.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct CallRecord {
     /// The caller: a node, or [`CLIENTS`].
     pub from: String,
@@ -116,7 +115,6 @@ impl CallRecord {
 
 /// A fault that has hit a call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct CallFault {
     /// Its id in `faults.jsonl`.
     pub id: u32,

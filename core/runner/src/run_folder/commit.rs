@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 /// The content of `commit.json`. Runs outside a repository and runs of older versions have none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct GitCommit {
     /// Version of the format.
     pub version: u32,

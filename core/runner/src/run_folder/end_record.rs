@@ -11,7 +11,6 @@ pub const FILE: &str = "end.json";
 /// The outcome of the final reads and the recovery probes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct EndRecord {
     /// How many final reads were answered, and by which nodes.
     pub final_reads: FinalReadsRecord,
@@ -148,7 +147,6 @@ pub(crate) struct LogLag {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct FinalReadsRecord {
     /// How many reads were due and how many succeeded, counting each node.
     pub sent: u64,
@@ -166,7 +164,6 @@ pub struct FinalReadsRecord {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct NodeFailure {
     /// Counted from 0.
     pub node: u16,
@@ -179,7 +176,6 @@ pub struct NodeFailure {
 /// All attempts to write, to read, or to invoke one function.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ProbeRecord {
     /// `write`, `read`, or the name of the function.
     pub access: String,

@@ -4,7 +4,7 @@ use history::Answer;
 use history::event::Event;
 use serde::{Deserialize, Serialize};
 
-pub(crate) mod compat;
+pub(crate) mod stored;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -24,12 +24,12 @@ impl ErrorResponse {
     pub fn from_event(completion: &Event<'_>) -> Option<ErrorResponse> {
         match completion.error_response() {
             Some((status, body)) => Some(ErrorResponse { status, body: body.into() }),
-            None => compat::from_message(completion.error().word()?),
+            None => stored::from_message(completion.error().word()?),
         }
     }
 
     /// The one that `end.json` has beside this message.
     pub fn from_stored(stored: Option<&ErrorResponse>, message: &str) -> Option<ErrorResponse> {
-        stored.cloned().or_else(|| compat::from_message(message))
+        stored.cloned().or_else(|| stored::from_message(message))
     }
 }

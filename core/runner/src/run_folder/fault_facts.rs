@@ -1,5 +1,5 @@
 //! The format of `fault-facts.jsonl`: what the text of each fault says, as data. `faults.jsonl` cannot
-//! have it, because its type is released and its bytes are part of a run's digest.
+//! have it, because its bytes are part of a run's digest.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::run_folder::folder::Folder;
 use crate::run_folder::record::FaultRecord;
 
-mod compat;
+mod stored;
 
 /// A line of the file, written when the fault begins.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -105,6 +105,6 @@ impl FaultFactsById {
     }
 
     pub fn get(&self, fault: &FaultRecord) -> FaultFacts {
-        self.0.get(&fault.id).cloned().unwrap_or_else(|| compat::from_record(fault))
+        self.0.get(&fault.id).cloned().unwrap_or_else(|| stored::from_record(fault))
     }
 }

@@ -7,7 +7,6 @@ use super::end_record::LogDivergence;
 /// A move that has begun. It is written when the move ends.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct MoveRecord {
     /// Its name in the plan.
     pub name: String,
@@ -29,7 +28,6 @@ pub struct MoveRecord {
 /// Why no further move begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum MoveStop {
     /// All have run.
     NoneLeft,

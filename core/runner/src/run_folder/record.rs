@@ -10,6 +10,8 @@ use measure::Histogram;
 use report::SkippedFault;
 use serde::{Deserialize, Serialize};
 
+mod stored;
+
 /// The version of the run folder's format. Newer assize reads older folders.
 pub const FORMAT: u32 = 1;
 
@@ -112,7 +114,7 @@ pub struct FaultRecord {
 impl FaultRecord {
     /// The record of a fault that begins now.
     pub(crate) fn beginning(injection: &Injection, now: Time) -> FaultRecord {
-        let spec = injection.spec();
+        let spec = &injection.spec;
         let (kind, target, text) = (spec.kind_name().to_string(), spec.target.to_string(), spec.to_string());
         FaultRecord { id: injection.id, kind, target, text, start_ns: now.nanos(), ..FaultRecord::default() }
     }

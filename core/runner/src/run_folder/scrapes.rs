@@ -36,7 +36,6 @@ pub(crate) enum ScrapeOutcome {
 /// What a node's metrics have for one selector: the sum of the series that match.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum ScrapedValue {
     /// A finite value that is drawn as it is.
     Gauge(f64),

@@ -14,13 +14,10 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use sut::{MessageRecord, RunError};
 
-mod compat;
 mod late;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
-pub use compat::redact_identity_passwords;
 pub use late::may_learn_secrets;
 pub(crate) use late::{logs_have_secret, redact_folder};
 
@@ -114,7 +111,8 @@ pub fn has_secrets(plan: &str) -> bool {
     let is_own_template = |(setting, path): &(String, String)| setting.ends_with(".template") && path.starts_with('/');
     has_placeholder(&settings, &["env", "secret", "tls", "init"])
         || settings.texts().iter().any(is_own_template)
-        || compat::has_identities(&settings)
+        // The passwords of the identities that an audit creates are not in the stored plan.
+        || settings.has("security.access")
 }
 
 fn stored_settings(plan: &str) -> Option<EffectivePlan> {

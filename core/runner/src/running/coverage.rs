@@ -61,7 +61,7 @@ fn kills(planned: &[Injection], nodes: usize, run: &Folder, node: NodeId) -> usi
     let view = ClusterView::new(nodes, Some(NodeId(0)));
     let killing =
         planned.iter().filter(|it| it.actions(&view).iter().any(|action| matches!(action, FaultAction::Kill(_))));
-    let kinds: Vec<&str> = killing.map(|it| it.spec().kind.name).filter(|kind| *kind != "rolling-restart").collect();
+    let kinds: Vec<&str> = killing.map(|it| it.spec.kind.name).filter(|kind| *kind != "rolling-restart").collect();
     let faults: Vec<FaultRecord> = run.read_lines("faults.jsonl");
     faults.iter().filter(|fault| kinds.contains(&&*fault.kind) && fault.nodes.contains(&node.to_string())).count()
 }

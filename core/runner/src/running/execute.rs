@@ -110,7 +110,6 @@ pub(crate) fn run_backend<'a>(
     if let Some(bin) = upgrade_binaries(&plan.faults).find(|bin| sut::find_program(bin).is_none()) {
         return Err(RunError::Unavailable(format!("the program `{bin}` of the upgrade is missing; build it first")));
     }
-    plan.settings = plan.edited_settings()?;
     let build = plan.fixture.build.as_ref().map(|it| build::find_or_make(it, stop, emit)).transpose()?;
     if let Some(build) = &build {
         plan.system.info().build_folder.get_or_init(|| build.path().into());

@@ -99,19 +99,11 @@ pub fn depends_on(setting: &str) -> bool {
     setting.split('.').next().is_some_and(|section| INPUTS.contains(&section))
 }
 
-/// Runs the plan up to the end of its setup, in a new folder below `runs`.
+/// Runs the plan up to the end of its setup, in a new folder below `runs`, and emits its events.
 ///
 /// # Errors
 /// As [`Backend::run`].
-pub fn run_setup(plan: &mut RunPlan, backend: &dyn Backend, stop: &Stop, runs: &Path) -> Result<Folder, RunError> {
-    run_setup_with(plan, backend, stop, runs, &mut |_| {})
-}
-
-/// Like [`run_setup`], and emits the events of that run.
-///
-/// # Errors
-/// As [`Backend::run`].
-pub fn run_setup_with(
+pub fn run_setup(
     plan: &mut RunPlan,
     backend: &dyn Backend,
     stop: &Stop,
@@ -129,7 +121,7 @@ pub fn run_setup_with(
 
 /// Runs the setup, and returns the folder of the stopped nodes.
 fn prepare(plan: &mut RunPlan, backend: &dyn Backend, stop: &Stop, runs: &Path) -> Result<PathBuf, RunError> {
-    let folder = run_setup(plan, backend, stop, runs)?;
+    let folder = run_setup(plan, backend, stop, runs, &mut |_| {})?;
     // Each run writes the plan's `files` and its certificates itself, with its own addresses and paths.
     for node in NodeId::all(plan.system.nodes()) {
         let data = folder.file("nodes").join(node.to_string()).join("data");

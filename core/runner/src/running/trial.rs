@@ -21,7 +21,6 @@ use crate::running::execute::{RunRequest, run_backend};
 
 /// The result of a trial.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Trial {
     /// One entry for each kind of operation, in the order in which they were sent.
     pub exchanges: Vec<Exchange>,

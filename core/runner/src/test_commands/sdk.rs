@@ -24,7 +24,6 @@ const MAX_FILE_BYTES: u64 = 64 << 20;
 
 /// What a service needs, so that its programs can report to the SDKs.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct SdkMount {
     /// A folder of this machine, which is mounted at [`TARGET`](Self::TARGET).
     pub source: PathBuf,

@@ -111,7 +111,6 @@ fn contradiction(subject: HistoryRef<'_>, workload: &str, settings: &Settings, r
         }
         HistoryRef::Objects(history) => object_witness(history, workload, settings, report),
         HistoryRef::Transactions(history) => return anomalies(history, report),
-        _ => None,
     };
     let why = || "the operations of the witness are not a proof by themselves".to_string();
     operations.map_or_else(|| Proof::None(why()), |witness| Proof::Witness(witness.into()))

@@ -12,7 +12,6 @@ pub(super) mod logs;
 
 /// Acknowledged writes to one key that the final reads contradict.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Loss {
     /// How many writes are lost, at least.
     pub writes: u64,

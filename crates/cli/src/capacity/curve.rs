@@ -7,10 +7,10 @@ use std::ops::RangeInclusive;
 use base::Seed;
 use measure::capacity::{Capacity, CapacitySearch};
 use measure::scalability::{MIN_SIZES, ScalabilityFit, ScalabilityPeak};
+use run::over::Over;
 
 use super::{CapacityRequest, CapacityRunner, bracket, show_rate};
 use crate::exit::{Exit, failed, worse};
-use crate::over::Over;
 
 /// The capacity at one value.
 struct CurvePoint<'a> {

@@ -129,7 +129,6 @@ impl Replayer<'_> {
         let (what, reason, help) = match refusal {
             VisitRefusal::WorksOnce(reason) => ("the visit works only once", reason, ADD_DATA),
             VisitRefusal::DoesNotReplay(reason) => ("the recording does not replay", reason, FIX_REPLAY),
-            _ => return Exit::Unknown.error("the recording gives no load"),
         };
         Exit::Unknown.error(format!("{what}: {}\n{help}\nThe run is {}", printable(reason), self.folder))
     }

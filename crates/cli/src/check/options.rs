@@ -19,7 +19,7 @@ pub struct CheckOptions {
     pub format: Option<String>,
     /// Override a setting of the workload, like `initial=0` or `workload.initial=0`; can be
     /// repeated
-    #[arg(long, alias = "option", value_name = "KEY=VALUE", value_parser = workload_setting)]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = workload_setting)]
     pub set: Vec<Setting>,
     /// Skip and count what is malformed
     #[arg(long)]

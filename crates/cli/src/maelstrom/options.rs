@@ -82,7 +82,7 @@ pub struct MaelstromOptions {
     #[arg(long, value_name = "CLOCK", default_value = "virtual", value_parser = ["virtual", "real"])]
     pub clock: String,
     /// Run it up to N times, with consecutive seeds, until a run is invalid
-    #[arg(long, alias = "seeds", visible_alias = "test-count", value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, visible_alias = "test-count", value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub times: Option<u32>,
     /// Repeat the run of this seed
     #[arg(long)]

@@ -55,28 +55,15 @@ fn sim(rules: &mut ModeRules<'_>) {
     } else if given.has("replay") {
         rules.uses_only("replay", &["step", "full"]);
     } else if given.has("bugs") {
-        let used = [
-            "protocol",
-            "bug",
-            "seed",
-            "for",
-            "nodes",
-            "set",
-            "threads",
-            "until-marks",
-            "save",
-            "table",
-            "times",
-            "bases",
-        ];
+        let used =
+            ["protocol", "bug", "seed", "for", "nodes", "set", "threads", "until-marks", "save", "table", "times"];
         rules.uses_only("bugs", &used);
     } else if given.has("liars") {
-        rules.uses_only("liars", &["protocol", "seed", "times", "runs", "set", "table"]);
+        rules.uses_only("liars", &["protocol", "seed", "times", "set", "table"]);
     } else if given.has("spread") {
         rules.uses_only("spread", &["protocol", "seed", "nodes", "save"]);
     } else {
         rules.ignores(&EXHAUSTIVE, "without `--exhaustive`");
-        rules.ignores(&["bases"], "without `--bugs`");
     }
 }
 

@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use base::text::counted;
 use recorder::{Recording, RecordingCounts};
 use run::{Event, PlanSource, RunError, RunPlan, RunRequest, Stop};
 use runner::folder::shell_word;
@@ -171,7 +172,6 @@ fn execute(plan: RunPlan, runs: &Path, stop: &Stop, recording: &Recording) -> Re
 }
 
 fn describe(counts: RecordingCounts) -> String {
-    let counted = |count: usize, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
     format!("{} ({})", counted(counts.requests, "request"), counted(counts.writes, "write"))
 }
 

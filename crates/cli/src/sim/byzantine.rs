@@ -28,7 +28,7 @@ pub fn command(options: &SimOptions) -> CliResult {
         .into_iter()
         .chain([ByzantineModes::ALL])
         .collect();
-    let seeds = options.seed..options.seed + options.runs().unwrap_or(DEFAULT_RUNS);
+    let seeds = options.seed..options.seed + options.times.unwrap_or(DEFAULT_RUNS);
     let mut tallies = Vec::new();
     println!("{:<16} {:<12} {:>10}  what breaks", "protocol", "lie", "holds in");
     for &info in &protocols {

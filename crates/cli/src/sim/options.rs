@@ -32,13 +32,6 @@ pub struct SimOptions {
         "time", "threads", "save", "until_marks", "replay", "bugs", "table", "liars", "spread", "exhaustive",
     ])]
     pub spark: Option<String>,
-    /// The old spelling of `--times` without `--bugs`. It is no alias, because old command lines
-    /// may have both this and `--bases`
-    #[arg(long, hide = true, conflicts_with = "times", value_parser = clap::value_parser!(u64).range(1..))]
-    runs: Option<u64>,
-    /// The old spelling of `--times` with `--bugs`
-    #[arg(long, hide = true, conflicts_with = "times", value_parser = clap::value_parser!(u64).range(1..))]
-    bases: Option<u64>,
     /// Stop after this time [default: 10s without `--times`]. With `--bugs`: CPU time for each
     /// search [default: 20s]
     #[arg(long = "for", value_name = "DURATION")]
@@ -93,14 +86,9 @@ pub struct SimOptions {
 }
 
 impl SimOptions {
-    /// How many seeds to run, if that was given.
-    pub fn runs(&self) -> Option<u64> {
-        self.times.or(self.runs)
-    }
-
     /// With `--bugs`: how many searches for each bug, each from a base seed of its own.
     pub fn bases(&self) -> u64 {
-        self.times.or(self.bases).unwrap_or(3)
+        self.times.unwrap_or(3)
     }
 
     pub fn threads(&self) -> usize {

@@ -199,7 +199,7 @@ fn new_files_are_plans_that_parse_and_are_never_overwritten() {
         let file = bench.path(&format!("{what}.toml"));
         let text = std::fs::read_to_string(&file).expect("it was written");
         let source = run::PlanSource { name: what, text: &text, ..Default::default() };
-        let plan = run::plan::read(&source).unwrap_or_else(|error| panic!("{error}"));
+        let plan = run::read_plan(&source).unwrap_or_else(|error| panic!("{error}"));
         assert_eq!(plan.name, what);
         bench.assize(&["new", what, what]).expect(64).says(&["exists already"]);
         assert_eq!(std::fs::read_to_string(&file).expect("it is still there"), text);
@@ -267,7 +267,7 @@ fn every_plan_of_the_repository_is_built_in_and_parses() {
         let path = root().join("plans").join(format!("{name}.toml")).display().to_string();
         let text = std::fs::read_to_string(&path).expect("a plan");
         let source = run::PlanSource { name: &path, text: &text, ..Default::default() };
-        run::plan::read(&source).unwrap_or_else(|error| panic!("{error}"));
+        run::read_plan(&source).unwrap_or_else(|error| panic!("{error}"));
     }
 }
 

@@ -65,7 +65,7 @@ fn a_right_echo_node_is_valid_and_its_logs_are_printed() {
 #[test]
 fn times_has_the_spellings_of_maelstrom_and_of_earlier_releases() {
     testkit::require!(virtual time);
-    for option in ["--times", "--test-count", "--seeds"] {
+    for option in ["--times", "--test-count"] {
         has(&test(&bench(), &format!("-w echo {option} 2"), ECHO).expect(0).out, "2 runs: 2 passed");
     }
 }

@@ -125,6 +125,7 @@ mod simulated;
 mod site;
 mod spellings;
 mod stdio;
+mod stored_data;
 mod streams;
 mod suite;
 mod tasks;

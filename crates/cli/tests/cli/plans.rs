@@ -51,7 +51,8 @@ const RUN_BY: &[(&str, fn())] = &[
 fn every_built_in_plan_is_run_by_a_test_here_or_by_the_suite_of_audits() {
     let audits = include_str!("../../../../suites/security.toml");
     let is_audited = |name: &&str| audits.contains(&format!("audit = \"{name}\""));
-    let built_in: Vec<&str> = run::plans::PLANS.iter().map(|plan| plan.name).filter(|it| !is_audited(it)).collect();
+    let built_in: Vec<&str> =
+        registry::plans::PLANS.iter().map(|plan| plan.name).filter(|it| !is_audited(it)).collect();
     let tested: Vec<&str> = RUN_BY.iter().map(|(name, _)| *name).collect();
     assert_eq!(built_in, tested);
 }

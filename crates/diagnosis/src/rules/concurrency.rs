@@ -3,7 +3,7 @@
 use super::causes::{self, Cause, MAIN_SHARE};
 use super::{QUEUEING_FACTOR, Suspect, remedies};
 use crate::summary::{CallSummary, LinkSummary, largest};
-use crate::wording::{counted, percent, quoted, show_amount, time};
+use crate::wording::{percent, quoted, rounded_count, show_amount, time};
 use crate::{Bottleneck, BottleneckKind, CLIENTS};
 
 /// Without a limit, the number of busy connections varies, and is seldom at its highest.
@@ -84,7 +84,7 @@ pub(super) fn workers(suspect: &Suspect<'_>) -> Option<Bottleneck> {
     let limit = format!(
         "Requests wait for a worker of {}, which serves {about}{} at once.",
         suspect.label(),
-        counted(at_once, "request")
+        rounded_count(at_once, "request")
     );
     let mut cause = causes::of_waiting(suspect, at_once);
     cause.remedy = cause.remedy.or((at_once < 1.5).then_some(remedies::ONE_WORKER));
@@ -108,7 +108,7 @@ pub(super) fn inside(suspect: &Suspect<'_>) -> Option<Bottleneck> {
     }
     let place = if suspect.link.is_some() { "inside" } else { "at or behind" };
     let mut found = if demand.at_once() >= MIN_AT_ONCE {
-        let at_once = counted(demand.at_once(), "request");
+        let at_once = rounded_count(demand.at_once(), "request");
         let limit = format!("Requests queue {place} {}, which serves about {at_once} at once.", suspect.label());
         let mut candidates =
             if demand.at_once() < 1.5 { "a lock or a single worker" } else { "a pool or workers of that number" }

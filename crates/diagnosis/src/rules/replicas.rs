@@ -3,7 +3,7 @@
 use super::member::{self, HOT_SPOT_FACTOR};
 use super::{Suspect, remedies};
 use crate::summary::{LinkSummary, LoadSummary, ratio};
-use crate::wording::{listed, percent};
+use crate::wording::{first_names, percent};
 use crate::{Bottleneck, BottleneckKind, CLIENTS};
 
 /// Replicas have at least this share of their mix of calls in common. Different services may share a path.
@@ -42,7 +42,7 @@ pub(super) fn add_others(suspect: &Suspect<'_>, found: &mut Bottleneck) {
     }
     let own = link.sum(|call| call.sent);
     let of_others: f64 = others.iter().map(|(_, rate)| rate).sum();
-    let names = listed(others.iter().map(|(name, _)| *name));
+    let names = first_names(others.iter().map(|(name, _)| *name));
     let is_uneven = own >= HOT_SPOT_FACTOR * of_others / others.len() as f64 && own * suspect.load.seconds >= MIN_CALLS;
     if is_uneven {
         let rest = if of_others == 0.0 { "stay idle" } else { "share the rest" };

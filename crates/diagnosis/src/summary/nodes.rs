@@ -69,7 +69,7 @@ impl NodeSummary {
             blocked_share: per_sample(activity.samples_blocked),
             busy_share: per_sample(activity.samples_busy),
             unread: ratio(activity.unread, activity.socket_samples.into()),
-            in_service: median(&activity.in_service),
+            in_service: weighted_median(&activity.in_service),
         }
     }
 
@@ -79,7 +79,7 @@ impl NodeSummary {
     }
 }
 
-fn median(counts: &BTreeMap<u32, f64>) -> Option<f64> {
+fn weighted_median(counts: &BTreeMap<u32, f64>) -> Option<f64> {
     let mut below = counts.values().sum::<f64>() / 2.0;
     counts.iter().find_map(|(value, count)| {
         below -= count;

@@ -27,7 +27,6 @@ const MAX_SAMPLED_SERVERS: usize = 16;
 /// The watched connections of a server: those whose hash is at most `max_hash`. The hash is
 /// the sum of both ports, times [`Self::HASH_FACTOR`], in 32 bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ConnectionSample {
     /// Its address.
     pub server: SocketAddrV4,

@@ -38,7 +38,6 @@ pub(crate) const SECTION: Section = Section {
 
 /// The command templates of one fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct CommandFault {
     /// Its name in the plan.
     pub name: String,

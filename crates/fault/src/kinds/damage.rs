@@ -43,7 +43,6 @@ pub static TRUNCATE_FILE: FaultKind = FaultKind {
 
 /// What happens to a damaged file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum DamageKind {
     /// One bit is inverted.
     FlipBit,
@@ -53,7 +52,6 @@ pub enum DamageKind {
 
 /// Kills every target and damages one of its files.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct FileDamage {
     /// What happens to the file.
     pub kind: DamageKind,

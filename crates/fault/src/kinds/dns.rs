@@ -41,7 +41,6 @@ const CODE_NO_SUCH_NAME: u8 = 3;
 
 /// What every query of a target gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum DnsAnswer {
     /// `SERVFAIL`, a temporary error.
     Fail,

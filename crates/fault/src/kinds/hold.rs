@@ -54,7 +54,6 @@ pub static HOLD: FaultKind = FaultKind {
 
 /// The options of a hold.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Hold {
     /// The names of the functions.
     pub functions: Vec<String>,

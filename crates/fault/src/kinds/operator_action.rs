@@ -25,7 +25,6 @@ pub static ACTION: FaultKind = FaultKind {
 
 /// The options of an action.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct OperatorAction {
     /// Its name; `None` leaves the choice to the fault's id.
     pub name: Option<String>,

@@ -42,7 +42,6 @@ const DEFAULT_GRACE: Duration = Duration::from_secs(5);
 
 /// The options of a rolling restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RollingRestart {
     /// The binary with which the nodes restart; `None` keeps the current one.
     pub bin: Option<String>,

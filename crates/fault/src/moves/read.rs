@@ -19,7 +19,6 @@ const STEP_KEYS: [&str; 5] = ["kind", "heal", "wait", "sleep", "clients"];
 
 /// The moves of a plan.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct MoveSchedule {
     /// In their order.
     pub moves: Vec<FaultMove>,
@@ -28,7 +27,7 @@ pub struct MoveSchedule {
 }
 
 impl MoveSchedule {
-    /// Reads them from `[faults]`, with the arguments of [`Schedule::for_topology`].
+    /// Reads them from `[faults]`, with the arguments of [`Schedule::from_plan`].
     pub fn from_plan(
         kinds: &[&'static FaultKind],
         faults: &Table<'_>,
@@ -113,7 +112,7 @@ impl MoveReader<'_> {
         }
         let id = self.injections.len() as u32 + 1;
         let seed = self.seed.nth(u64::from(id));
-        self.injections.push(Injection { id, at: Duration::ZERO, lasts, fault: fault.into(), seed });
+        self.injections.push(Injection { id, at: Duration::ZERO, lasts, spec: fault, seed });
         Some(MoveStep::Begin(id))
     }
 }
@@ -136,7 +135,7 @@ fn read_heal(step: &Table<'_>, topology: &Topology, earlier: &[Injection]) -> Op
     let target = topology.read_target(step, "target");
     let kind: String = step.get("heal")?;
     let is_meant = |injection: &&Injection| {
-        let spec = injection.spec();
+        let spec = &injection.spec;
         spec.kind_name() == kind && target.as_ref().is_none_or(|target| *target == spec.target)
     };
     let ids = Vec::from_iter(earlier.iter().filter(is_meant).map(|injection| injection.id));

@@ -20,7 +20,7 @@ fn events_are_told_in_the_order_of_time() {
     let mut tail = recorder.tail();
     let mut poll = || {
         let mut events = Vec::new();
-        assert!(tail.poll(&mut |told| events.push(told)).unwrap());
+        assert!(tail.poll(&mut |told, _| events.push(told)).unwrap());
         let show = |told: &TailEvent| match told {
             TailEvent::Invoked { slot, request, at, .. } => format!("{} +{} in {slot}", at.0, request.argument),
             TailEvent::Ended { slot, completion, at } => format!("{} -{} in {slot}", at.0, completion.outcome),
@@ -50,7 +50,7 @@ fn events_are_told_in_the_order_of_time() {
     recorder.claim(&claim(8, 9, 50));
     assert_eq!(poll(), ["35 +8 in 4", "40 -ok in 2", "50 +9 in 5"], "an end after an invocation is told after it");
     recorder.finish().unwrap();
-    assert!(!tail.poll(&mut |told| panic!("{told:?}")).unwrap(), "the recorder has ended");
+    assert!(!tail.poll(&mut |told, _| panic!("{told:?}")).unwrap(), "the recorder has ended");
 }
 
 /// A writer at full speed, over several segments, and a tail beside it: what it tells is what the
@@ -67,10 +67,10 @@ fn a_tail_follows_a_writer_at_full_speed() {
     std::thread::scope(|scope| {
         scope.spawn(|| {
             while !over.load(Ordering::Relaxed) {
-                tail.poll(&mut |event| told.push(event)).unwrap();
+                tail.poll(&mut |event, _| told.push(event)).unwrap();
                 std::thread::yield_now();
             }
-            tail.poll(&mut |event| told.push(event)).unwrap();
+            tail.poll(&mut |event, _| told.push(event)).unwrap();
         });
         let mut slots: [Option<Slot>; 16] = [None; 16];
         for i in 0..OPERATIONS {

@@ -32,8 +32,6 @@ use std::path::{Path, PathBuf};
 use base::Bytes;
 use proto::{DiskWrite, RecoveredState};
 
-#[doc(hidden)]
-pub use crate::compat::log::*;
 pub use format::Batch;
 use format::{BATCH_HEADER, Record, SEGMENT_HEADER, SegmentHeader};
 use recover::Replay;

@@ -4,8 +4,6 @@
 //! against the properties of consensus, of leader election and, optionally, of Raft. A field that
 //! the library cannot report stays `None`, and the invariants that need it are skipped.
 
-#[doc(hidden)]
-pub use crate::compat::consensus_replicas::*;
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 

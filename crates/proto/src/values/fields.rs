@@ -4,7 +4,6 @@
 use history::{Datum, Function, Invocation, NIL};
 
 /// One operation, and the state of its process.
-#[non_exhaustive]
 pub struct OperationFields<'a> {
     /// The operation.
     pub invocation: &'a Invocation,

@@ -61,9 +61,9 @@ static QUAKE: FaultKind = FaultKind {
 fn what_has_no_meaning_here_is_refused_by_name() {
     let mut quaking = plan(&[]);
     assert!(world(&quaking).is_ok());
-    let fault = FaultSpec::new(&QUAKE, Arc::new(Quake), FaultTarget::All).into();
+    let spec = FaultSpec::new(&QUAKE, Arc::new(Quake), FaultTarget::All);
     let (at, lasts) = (Duration::ZERO, Duration::from_secs(1));
-    quaking.faults.push(Injection { id: 1, at, lasts, fault, seed: base::Seed(1) });
+    quaking.faults.push(Injection { id: 1, at, lasts, spec, seed: base::Seed(1) });
     assert!(refused(&quaking).contains("cannot do `quake`"), "{}", refused(&quaking));
     assert!(refused(&plan(&[("check.stop", "first-violation")])).contains("`check.stop`"));
     assert!(refused(&plan(&[("system.kind", "etcd")])).contains("`etcd`"));

@@ -17,7 +17,6 @@ use crate::{Severity, Verdict};
 
 /// What a kind of finding means for the verdict and for groups of failures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum FindingCategory {
     /// The clients saw wrong data. One bug often causes several such kinds.
     Data,
@@ -72,7 +71,6 @@ macro_rules! finding_kinds {
     )*) => {
         /// The kind of a [`Finding`](crate::Finding).
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        #[non_exhaustive]
         pub enum FindingKind {
             $($(#[doc = $about])+ $kind,)*
             /// An anomaly that a checker has found in the history.

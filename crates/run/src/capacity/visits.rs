@@ -17,7 +17,6 @@ const MAX_BROKEN_SHARE: f64 = 0.05;
 
 /// A recorded visit.
 #[derive(Clone, Copy, Debug)]
-#[doc(hidden, alias = "internal")]
 pub struct VisitLoad {
     requests: usize,
     pauses: Duration,
@@ -83,7 +82,6 @@ pub(super) fn unsteady(results: &RunResults, is_recorded: bool) -> Option<String
 
 /// A step that the application refuses, although it answers in time.
 #[derive(Clone, Debug)]
-#[doc(hidden, alias = "internal")]
 pub struct RefusedStep {
     name: String,
     refusals: u64,

@@ -41,8 +41,6 @@ mod scope;
 mod search;
 mod store;
 
-#[doc(hidden)]
-pub use crate::compat::exhaust::*;
 pub use cluster::Cluster;
 pub use model::{Counterexample, Limits, Model, Order, PropertyViolation, Report, StopReason};
 pub use presets::{preset_scopes, search_presets};

@@ -46,17 +46,17 @@ const EFFECTS_BY_EVENT: &[(Event, &[Effect])] = &[
     (Wrote, &[Crash, Crash, Pause, Isolate]),
     (WroteMore, &[CrashBetween, CrashBetween, Crash]),
     (Synced, &[CrashBetween, Crash, Pause]),
-    (Event::STATE_CHANGED, ANY_EFFECTS),
+    (StateChanged, ANY_EFFECTS),
     (Epoch, EPOCH_EFFECTS),
     (Epoch, EPOCH_EFFECTS),
-    (Event::ELECTED, EPOCH_EFFECTS),
-    (Event::ELECTED, EPOCH_EFFECTS),
-    (Timer, &[Effect::ALIGN_TIMERS]),
-    (Timer, &[Effect::ALIGN_TIMERS]),
+    (Elected, EPOCH_EFFECTS),
+    (Elected, EPOCH_EFFECTS),
+    (Timer, &[AlignTimers]),
+    (Timer, &[AlignTimers]),
     (Step, ANY_EFFECTS),
-    (Event::RECEIVED, ANY_EFFECTS),
-    (Event::SENT, ANY_EFFECTS),
-    (Event::SENT, &[Crash, Effect::CRASH_MID_SEND, Effect::CRASH_MID_SEND]),
+    (Received, ANY_EFFECTS),
+    (Sent, ANY_EFFECTS),
+    (Sent, &[Crash, CrashMidSend, CrashMidSend]),
 ];
 
 const ANY_EFFECTS: &[Effect] = &[
@@ -66,10 +66,10 @@ const ANY_EFFECTS: &[Effect] = &[
     SlowDisk,
     Pause,
     Isolate,
-    Effect::CUT_ONE_LINK,
-    Effect::REPARTITION,
-    Effect::MUTE_AND_DELAY,
-    Effect::STALE_MESSAGES,
+    CutOneLink,
+    Repartition,
+    MuteAndDelay,
+    StaleMessages,
     Hold,
     Release,
     Replay,
@@ -81,21 +81,21 @@ const EPOCH_EFFECTS: &[Effect] = &[
     Pause,
     Isolate,
     Isolate,
-    Effect::CUT_ONE_LINK,
-    Effect::CUT_ONE_LINK,
-    Effect::REPARTITION,
-    Effect::SPLIT_BRAIN,
-    Effect::MUTE_AND_DELAY,
-    Effect::SPEED_UP_OTHERS,
-    Effect::STALE_MESSAGES,
-    Effect::STALE_MESSAGES,
+    CutOneLink,
+    CutOneLink,
+    Repartition,
+    SplitBrain,
+    MuteAndDelay,
+    SpeedUpOthers,
+    StaleMessages,
+    StaleMessages,
     CrashOther,
     CrashAll,
     Hold,
     Release,
     Replay,
-    Effect::REPLAY_BURST,
-    Effect::CLIENT_REQUEST,
+    ReplayBurst,
+    ClientRequest,
     Administer,
 ];
 
@@ -107,53 +107,34 @@ pub(super) fn draw_triggers(rng: &mut Rng) -> Vec<Trigger> {
 }
 
 /// Effects that separate a server from the others, or keep information from it.
-const ISOLATING_EFFECTS: &[Effect] = &[
-    Isolate,
-    Isolate,
-    Effect::CUT_ONE_LINK,
-    Effect::REPARTITION,
-    Effect::SPLIT_BRAIN,
-    Effect::MUTE_AND_DELAY,
-    Effect::STALE_MESSAGES,
-    Pause,
-    Crash,
-    SlowDisk,
-];
+const ISOLATING_EFFECTS: &[Effect] =
+    &[Isolate, Isolate, CutOneLink, Repartition, SplitBrain, MuteAndDelay, StaleMessages, Pause, Crash, SlowDisk];
 
 /// Effects that are applied while another lasts.
-const CONCURRENT_EFFECTS: &[Effect] = &[
-    Administer,
-    Administer,
-    Effect::CLIENT_REQUEST,
-    Crash,
-    CrashOther,
-    Effect::SPEED_UP_OTHERS,
-    Hold,
-    Release,
-    Effect::REPLAY_BURST,
-];
+const CONCURRENT_EFFECTS: &[Effect] =
+    &[Administer, Administer, ClientRequest, Crash, CrashOther, SpeedUpOthers, Hold, Release, ReplayBurst];
 
 /// Triggers that are drawn together. Each is rare, so independent draws would never combine them.
 const TRIGGER_COMBINATIONS: &[&[(Event, Effect)]] = &[
     // A new leader is partitioned off, alone or with a few others, and gets a request before any
     // reply from them.
-    &[(Event::ELECTED, Effect::REPARTITION), (Event::ELECTED, Effect::CLIENT_REQUEST)],
+    &[(Elected, Repartition), (Elected, ClientRequest)],
     // A new leader is partitioned right after it is elected. The next leader gets some of the other
     // servers, and the first gets the rest.
-    &[(Event::ELECTED, Effect::SPLIT_BRAIN), (Event::ELECTED, Administer)],
-    &[(Event::ELECTED, Effect::SPLIT_BRAIN), (Event::ELECTED, Administer)],
+    &[(Elected, SplitBrain), (Elected, Administer)],
+    &[(Elected, SplitBrain), (Elected, Administer)],
     // The leader keeps receiving old messages.
-    &[(Event::ELECTED, Effect::STALE_MESSAGES)],
+    &[(Elected, StaleMessages)],
     // A server sends a rare message, and then receives nothing more.
-    &[(Event::SENT, Isolate)],
+    &[(Sent, Isolate)],
     // A server crashes right after sending and restarts at once, losing its unsynced writes.
-    &[(Event::SENT, Crash)],
+    &[(Sent, Crash)],
     // A crash right after sending, while timers of several servers fire at the same instant.
-    &[(Event::SENT, Crash), (Timer, Effect::ALIGN_TIMERS)],
+    &[(Sent, Crash), (Timer, AlignTimers)],
     // The sender crashes partway through a broadcast.
-    &[(Event::SENT, Effect::CRASH_MID_SEND)],
+    &[(Sent, CrashMidSend)],
     // Writes are slow, and their server crashes partway through sending.
-    &[(Event::SENT, SlowDisk), (Event::SENT, Effect::CRASH_MID_SEND)],
+    &[(Sent, SlowDisk), (Sent, CrashMidSend)],
 ];
 
 /// A combination that is known to expose bugs, or two effects on one event: one prepares the
@@ -162,8 +143,7 @@ fn draw_combination(rng: &mut Rng) -> Vec<Trigger> {
     let index = rng.below(TRIGGER_COMBINATIONS.len() as u64 + 1) as usize;
     let predefined = TRIGGER_COMBINATIONS.get(index).map(|combination| combination.to_vec());
     let combination = predefined.unwrap_or_else(|| {
-        let when =
-            pick(rng, &[Event::ELECTED, Event::ELECTED, Epoch, Event::SENT, Event::RECEIVED, Event::STATE_CHANGED]);
+        let when = pick(rng, &[Elected, Elected, Epoch, Sent, Received, StateChanged]);
         [ISOLATING_EFFECTS, CONCURRENT_EFFECTS].map(|trigger_effects| (when, pick(rng, trigger_effects))).to_vec()
     });
     let (chance, role) = (pick(rng, &[0.3, 1.0, 1.0]), pick(rng, ROLES));
@@ -172,11 +152,11 @@ fn draw_combination(rng: &mut Rng) -> Vec<Trigger> {
     let (rare, group) = (rng.chance(0.6), rng.within(1..=8) as u8);
     let trigger = |(when, what)| {
         let (mut delay, lasts) = (pick(rng, DELAYS), draw_span(rng, what));
-        if what == Effect::SPLIT_BRAIN {
+        if what == SplitBrain {
             delay = Duration::ZERO; // before any server learns of the new leader
         }
         let (focus, rare, chance) = match when {
-            Event::ELECTED => (role, false, chance),
+            Elected => (role, false, chance),
             Timer => (0, true, chance),
             _ if rare => (0, true, chance),
             _ => (group, false, chance * 0.1),
@@ -203,10 +183,10 @@ fn draw_trigger(rng: &mut Rng) -> Trigger {
     let (when, trigger_effects) = pick(rng, EFFECTS_BY_EVENT);
     // The more common the event, the lower the probability.
     let chances: &[f64] = match when {
-        Step | Event::RECEIVED | Event::SENT => &[0.002, 0.01, 0.03],
-        Wrote | Synced | Event::STATE_CHANGED => &[0.01, 0.05, 0.2],
+        Step | Received | Sent => &[0.002, 0.01, 0.03],
+        Wrote | Synced | StateChanged => &[0.01, 0.05, 0.2],
         WroteMore | Epoch | Timer => &[0.05, 0.2, 0.6],
-        Event::ELECTED => &[0.2, 0.6, 1.0],
+        Elected => &[0.2, 0.6, 1.0],
     };
     let what = pick(rng, trigger_effects);
     let lasts = draw_span(rng, what);
@@ -215,7 +195,7 @@ fn draw_trigger(rng: &mut Rng) -> Trigger {
         _ if ignores_focus => (0, false),
         0 => (0, true),
         1 => (0, false),
-        _ if when == Event::ELECTED => (pick(rng, ROLES), false),
+        _ if when == Elected => (pick(rng, ROLES), false),
         _ => (rng.within(1..=8) as u8, false),
     };
     let chance = match pick(rng, chances) {
@@ -233,12 +213,12 @@ const DELAYS: &[Duration] = &[ms(0), ms(2), ms(20), ms(100)];
 
 /// How long an effect lasts.
 fn draw_span(rng: &mut Rng, what: Effect) -> (Duration, Duration) {
-    if what == Effect::SPLIT_BRAIN {
+    if what == SplitBrain {
         // Long enough for an election on either side.
         return pick(rng, &[(ms(300), ms(1_000)), (ms(500), ms(2_500))]);
     }
     let mut spans = vec![(ms(1), ms(10)), (ms(20), ms(200)), (ms(100), ms(800)), (ms(500), ms(2_500))];
-    if matches!(what, Crash | CrashBetween | CrashAll | Effect::CRASH_MID_SEND) {
+    if matches!(what, Crash | CrashBetween | CrashAll | CrashMidSend) {
         // The server restarts before it misses a message, so only its unsynced writes are lost.
         spans.extend([(ms(0), Duration::from_micros(10)), (ms(0), ms(1)), (ms(0), ms(1))]);
     }

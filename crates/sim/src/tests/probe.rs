@@ -107,8 +107,8 @@ fn a_crash_while_sending_loses_the_messages() {
         Some(Input::Timer(_)) => ["a", "b", "c"].into_iter().for_each(|text| say(ctx, N2, text)),
         _ => {}
     };
-    let when = TriggerEvent::SENT;
-    let what = TriggerEffect::CRASH_MID_SEND;
+    let when = TriggerEvent::Sent;
+    let what = TriggerEffect::CrashMidSend;
     let span = (ms(20), ms(20));
     let trigger = Trigger { when, focus: 0, rare: false, what, chance: 1.0, delay: ms(5), lasts: span };
     let mut world = world(script, steady());
@@ -129,7 +129,7 @@ fn a_schism_sets_two_servers_against_each_other() {
         _ => {}
     };
     let lasts = (ms(100), ms(100));
-    let (when, what) = (TriggerEvent::SENT, TriggerEffect::SPLIT_BRAIN);
+    let (when, what) = (TriggerEvent::Sent, TriggerEffect::SplitBrain);
     let trigger = Trigger { when, focus: 0, rare: false, what, chance: 1.0, delay: ms(0), lasts };
     let mut world = World::new(Probe(script), 4, steady());
     world.start_faults(FaultMix { triggers: vec![trigger], ..FaultMix::none() });

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::identifier;
-use crate::hex;
+use crate::hex_text;
 
 pub(super) const NULL: &str = "NULL";
 
@@ -66,11 +66,11 @@ impl ColumnKind {
         match self {
             _ if field == NULL => Value::Null,
             _ if self.is_number() => json_or_text(field),
-            ColumnKind::Json => json_or_text(&hex::readable(field)),
+            ColumnKind::Json => json_or_text(&hex_text::readable(field)),
             ColumnKind::DateTime | ColumnKind::Timestamp => {
-                hex::readable(field).trim_end_matches(".000000").replace(' ', "T").into()
+                hex_text::readable(field).trim_end_matches(".000000").replace(' ', "T").into()
             }
-            _ => hex::readable(field).into(),
+            _ => hex_text::readable(field).into(),
         }
     }
 

@@ -29,6 +29,7 @@ pub struct PacketCodec {
 }
 
 impl PacketCodec {
+    /// Takes bytes from the server.
     pub fn receive(&mut self, bytes: &[u8]) {
         self.input.drain(..std::mem::take(&mut self.consumed));
         self.input.extend_from_slice(bytes);
@@ -50,6 +51,7 @@ impl PacketCodec {
         }
     }
 
+    /// The packets that carry a payload.
     pub fn frame(&mut self, payload: &[u8]) -> Vec<u8> {
         let mut bytes = Vec::new();
         for start in (0..=payload.len()).step_by(MAX_PAYLOAD_BYTES) {
@@ -65,27 +67,38 @@ impl PacketCodec {
 
 /// What a server sends during a login.
 pub enum LoginPacket {
+    /// Its first packet.
     Greeting {
+        /// The server's id of this connection.
         connection_id: u32,
+        /// How to prove the password.
         challenge: LoginChallenge,
     },
+    /// The password must be proved in another way.
     SwitchPlugin(LoginChallenge),
     /// Whether `caching_sha2_password` has found the password in its cache.
     CacheResult {
+        /// If so, the login is complete.
         is_hit: bool,
     },
     /// The server's RSA key, as PEM.
     PublicKey(String),
+    /// The login has succeeded.
     Accepted,
+    /// The login has failed, with this message.
     Refused(String),
 }
 
+/// How the server wants a password to be proved.
 pub struct LoginChallenge {
+    /// The authentication plugin, such as `mysql_native_password`.
     pub plugin: String,
+    /// The bytes to hash the password with.
     pub salt: Vec<u8>,
 }
 
 impl LoginPacket {
+    /// Reads the payload of one packet.
     pub fn parse(mut payload: &[u8]) -> Option<LoginPacket> {
         Some(match *payload.split_off_first()? {
             PROTOCOL_VERSION => greeting(payload)?,
@@ -121,6 +134,7 @@ fn greeting(mut payload: &[u8]) -> Option<LoginPacket> {
 pub struct QueryReply {
     /// The rows of each statement that has columns. NULL is empty.
     pub results: Vec<Vec<Vec<String>>>,
+    /// The server's message, if a statement has failed.
     pub error: Option<String>,
     expected: ReplyPart,
 }
@@ -135,10 +149,12 @@ enum ReplyPart {
 }
 
 impl QueryReply {
+    /// Whether the last packet has arrived.
     pub fn is_complete(&self) -> bool {
         self.expected == ReplyPart::End
     }
 
+    /// Takes the next payload. `None` if it is malformed.
     pub fn receive(&mut self, payload: &[u8]) -> Option<()> {
         let (&kind, mut body) = payload.split_first()?;
         let after_status =

@@ -16,6 +16,7 @@ const INTEGER: u8 = 0x02;
 const BIT_STRING: u8 = 0x03;
 const SEQUENCE: u8 = 0x30;
 
+/// A server's public RSA key.
 pub struct PublicKey {
     modulus: BigUint,
     exponent: BigUint,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::hex;
+use crate::hex_text;
 use crate::network::StoreEndpoint;
 use crate::sql::{NumberCell, RowVersion, TablePatch, joined};
 use crate::tables::{Row, TablePath, TableSchema};
@@ -84,7 +84,7 @@ impl PostgresTable {
         let mut row = serde_json::from_str(json).unwrap_or_else(|_| Row::from_iter([("row".into(), json.into())]));
         for column in self.columns.iter().filter(|column| column.type_name == "bytea") {
             if let Some(Value::String(text)) = row.get_mut(&column.name) {
-                *text = hex::readable(text.trim_start_matches("\\x"));
+                *text = hex_text::readable(text.trim_start_matches("\\x"));
             }
         }
         Some(RowVersion { image, row })

@@ -11,7 +11,7 @@ use rusqlite::{Connection, Params, Result, Row};
 use serde_json::Value;
 
 use super::DatabaseFile;
-use crate::hex;
+use crate::hex_text;
 use crate::sql::{NumberCell, RowVersion, TablePatch, joined};
 use crate::tables::TableSchema;
 
@@ -140,7 +140,7 @@ fn field(value: ValueRef<'_>) -> String {
 fn cell(field: &str) -> Value {
     match field.split_at(1) {
         ("i" | "r", number) => number.parse().unwrap_or_else(|_| number.into()),
-        ("t" | "b", digits) => hex::readable(digits).into(),
+        ("t" | "b", digits) => hex_text::readable(digits).into(),
         _ => Value::Null,
     }
 }

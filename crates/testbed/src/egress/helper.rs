@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use base::thread::lock;
+use etherparse::{Ipv4HeaderSlice, Ipv6HeaderSlice};
 use fault::DnsAnswer;
 use rustix::net::{self, AddressFamily, SocketType, ipproto};
 
@@ -142,13 +143,11 @@ fn nft(commands: &str) -> io::Result<()> {
 
 /// The source and the destination of an IP packet.
 fn addresses(packet: &[u8]) -> Option<[IpAddr; 2]> {
-    let ipv4 = |at: usize| packet.get(at..)?.first_chunk::<4>().map(|bytes| IpAddr::from(*bytes));
-    let ipv6 = |at: usize| packet.get(at..)?.first_chunk::<16>().map(|bytes| IpAddr::from(*bytes));
-    match packet.first()? >> 4 {
-        4 => Some([ipv4(12)?, ipv4(16)?]),
-        6 => Some([ipv6(8)?, ipv6(24)?]),
-        _ => None,
+    if let Ok(header) = Ipv4HeaderSlice::from_slice(packet) {
+        return Some([header.source_addr().into(), header.destination_addr().into()]);
     }
+    let header = Ipv6HeaderSlice::from_slice(packet).ok()?;
+    Some([header.source_addr().into(), header.destination_addr().into()])
 }
 
 fn name_servers() -> Vec<IpAddr> {

@@ -17,7 +17,7 @@ use super::packet;
 use super::segment::{ACK, CLIENT, FIN, ForgedPacket, RST, SERVER, SYN, TcpSegment, by_end, is_before};
 
 /// The connections of one flow.
-pub(crate) struct CallInterceptor {
+pub struct CallInterceptor {
     pub filter: CallFilter,
     /// By client and server. An entry stays until its ports are used again.
     connections: BTreeMap<[SocketAddrV4; 2], ConnectionState>,

@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 
 use base::thread::lock;
 use base::{Rng, Seed, Time};
+use etherparse::{Ipv4HeaderSlice, Ipv6HeaderSlice};
 use fault::DnsAnswer;
 use rustix::io::Errno;
 use rustix::net::{self, AddressFamily, SendFlags, SocketType, ipproto};
@@ -192,11 +193,11 @@ fn send_all(raw: &OwnedFd, packets: &[MarkedPacket]) {
 
 /// A packet that cannot be sent is lost, as on any network.
 pub(crate) fn send(raw: &OwnedFd, mark: u32, packet: &[u8]) {
-    let Some(&[a, b, c, d]) = packet.get(16..20) else { return };
+    let Ok(header) = Ipv4HeaderSlice::from_slice(packet) else { return };
     if !set_mark(raw, mark) {
         return;
     }
-    let receiver = SocketAddrV4::new([a, b, c, d].into(), 0);
+    let receiver = SocketAddrV4::new(header.destination_addr(), 0);
     let send_whole = |bytes: &[u8]| net::sendto(raw, bytes, SendFlags::DONTWAIT, &receiver);
     // The kernel fragments nothing that a raw socket sends.
     if send_whole(packet) == Err(Errno::MSGSIZE) {
@@ -205,9 +206,9 @@ pub(crate) fn send(raw: &OwnedFd, mark: u32, packet: &[u8]) {
 }
 
 fn send_ipv6(raw: &OwnedFd, mark: u32, packet: &[u8]) {
-    let Some(receiver) = packet.get(24..).and_then(<[u8]>::first_chunk::<16>) else { return };
+    let Ok(header) = Ipv6HeaderSlice::from_slice(packet) else { return };
     if set_mark(raw, mark) {
-        let _ = net::sendto(raw, packet, SendFlags::DONTWAIT, &SocketAddrV6::new((*receiver).into(), 0, 0, 0));
+        let _ = net::sendto(raw, packet, SendFlags::DONTWAIT, &SocketAddrV6::new(header.destination_addr(), 0, 0, 0));
     }
 }
 

@@ -19,7 +19,7 @@ use fault::{HttpExchange, HttpFilter};
 use super::segment::{ACK, CLIENT, FIN, ForgedPacket, RST, SERVER, SYN, TcpSegment, by_end, is_before};
 
 /// The connections of one flow.
-pub(crate) struct HttpInterceptor {
+pub struct HttpInterceptor {
     pub filter: HttpFilter,
     /// By client and server. An entry stays until its ports are used again.
     connections: BTreeMap<[SocketAddrV4; 2], WatchedConnection>,

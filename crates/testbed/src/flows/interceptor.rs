@@ -10,7 +10,6 @@ use super::segment::ForgedPacket;
 
 /// The options and the counts of a fault that reads the data of its flow.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum PayloadFilter {
     /// An `http-error`.
     Http(HttpFilter),
@@ -44,12 +43,16 @@ impl PayloadFilter {
     }
 }
 
-pub(crate) enum PayloadInterceptor {
+/// Applies a [`PayloadFilter`] to the packets of a flow.
+pub enum PayloadInterceptor {
+    /// Replaces HTTP responses.
     Http(HttpInterceptor),
+    /// Applies a fault to the calls that match.
     Calls(CallInterceptor),
 }
 
 impl PayloadInterceptor {
+    /// An interceptor that has seen no connection yet.
     pub fn new(filter: PayloadFilter) -> Self {
         match filter {
             PayloadFilter::Http(filter) => Self::Http(HttpInterceptor::new(filter)),
@@ -81,6 +84,7 @@ impl PayloadInterceptor {
         }
     }
 
+    /// Returns the filter, with its count of hits.
     pub fn into_filter(self) -> PayloadFilter {
         match self {
             Self::Http(http) => PayloadFilter::Http(http.filter),

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hasher};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use super::packet::{self, TCP};
+use etherparse::{IpNumber, Ipv4Header, Ipv6Header, TcpHeader};
 
-const IPV4_HEADER_BYTES: usize = 20;
-const IPV6_HEADER_BYTES: usize = 40;
+use super::packet;
+
 /// Every link of IPv6 carries packets of this size.
 const MIN_MTU: usize = 1280;
 const HOP_LIMIT: u8 = 64;
@@ -27,8 +27,9 @@ pub(super) fn relay_address(address: IpAddr) -> Ipv4Addr {
     }
 }
 
+/// Translates packets to IPv4, and remembers their hosts to translate the replies back.
 #[derive(Default)]
-pub(super) struct Ipv6Translator {
+pub struct Ipv6Translator {
     /// The hosts of the packets so far, by their [`relay_address`].
     hosts: BTreeMap<Ipv4Addr, Ipv6Addr>,
 }
@@ -36,41 +37,46 @@ pub(super) struct Ipv6Translator {
 impl Ipv6Translator {
     /// The packet as IPv4, without checksums. `None` if it is not TCP in IPv6.
     pub fn translate(&mut self, bytes: &[u8]) -> Option<Vec<u8>> {
-        let (header, tcp) = bytes.split_at_checked(IPV6_HEADER_BYTES)?;
-        if header[0] >> 4 != 6 || header[6] != TCP {
+        let (ipv6, tcp) = Ipv6Header::from_slice(bytes).ok()?;
+        if ipv6.next_header != IpNumber::TCP {
             return None;
         }
-        // Version 4, and a header of five words.
-        let mut translated = vec![0x45, 0];
-        translated.extend(u16::try_from(IPV4_HEADER_BYTES + tcp.len()).ok()?.to_be_bytes());
-        translated.extend([0, 0, 0, 0, HOP_LIMIT, TCP, 0, 0]);
-        for offset in [8, 24] {
-            let host = Ipv6Addr::from(*header[offset..].first_chunk::<16>()?);
-            let address = relay_address(host.into());
-            self.hosts.insert(address, host);
-            translated.extend(address.octets());
-        }
-        translated.extend(tcp);
-        Some(translated)
+        let [source, destination] = [ipv6.source, ipv6.destination].map(|host| self.remember(host.into()).octets());
+        let length = u16::try_from(tcp.len()).ok()?;
+        let mut ipv4 = Ipv4Header::new(length, HOP_LIMIT, IpNumber::TCP, source, destination).ok()?;
+        ipv4.dont_fragment = false;
+        Some([&ipv4.to_bytes()[..], tcp].concat())
     }
 
     /// The IPv6 packets for one of the relay. `None` if its hosts have IPv4.
     pub fn translate_back(&self, bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
-        let (TCP, start) = packet::transport(bytes)? else { return None };
-        let host_at = |offset: usize| self.hosts.get(&Ipv4Addr::from(*bytes[offset..].first_chunk::<4>()?));
-        let addresses = [host_at(12)?.octets(), host_at(16)?.octets()].concat();
-        let segments = packet::segments_up_to(MIN_MTU - IPV6_HEADER_BYTES + start, bytes);
-        Some(segments.iter().map(|segment| ipv6_packet(&addresses, segment[start..].to_vec())).collect())
+        let (ipv4, _) = packet::parse_tcp(bytes)?;
+        let hosts = [self.hosts.get(&ipv4.source_addr())?.octets(), self.hosts.get(&ipv4.destination_addr())?.octets()];
+        let start = ipv4.slice().len();
+        let segments = packet::segments_up_to(MIN_MTU - Ipv6Header::LEN + start, bytes);
+        segments.iter().map(|segment| ipv6_packet(hosts, &segment[start..])).collect()
+    }
+
+    fn remember(&mut self, host: Ipv6Addr) -> Ipv4Addr {
+        let address = relay_address(host.into());
+        self.hosts.insert(address, host);
+        address
     }
 }
 
-fn ipv6_packet(addresses: &[u8], mut tcp: Vec<u8>) -> Vec<u8> {
-    let length = (tcp.len() as u16).to_be_bytes();
-    tcp[16..18].fill(0);
-    let sum = packet::checksum(&[addresses, &length, &[0, TCP], &tcp].concat());
-    tcp[16..18].copy_from_slice(&sum);
-    let version: &[u8] = &[0x60, 0, 0, 0];
-    [version, &length, &[TCP, HOP_LIMIT], addresses, &tcp].concat()
+/// Puts a TCP segment into an IPv6 packet, and computes its checksum.
+fn ipv6_packet([source, destination]: [[u8; 16]; 2], segment: &[u8]) -> Option<Vec<u8>> {
+    let ipv6 = Ipv6Header {
+        payload_length: u16::try_from(segment.len()).ok()?,
+        next_header: IpNumber::TCP,
+        hop_limit: HOP_LIMIT,
+        source,
+        destination,
+        ..Ipv6Header::default()
+    };
+    let (mut tcp, data) = TcpHeader::from_slice(segment).ok()?;
+    tcp.checksum = tcp.calc_checksum_ipv6(&ipv6, data).ok()?;
+    Some([&ipv6.to_bytes()[..], &tcp.to_bytes(), data].concat())
 }
 
 #[cfg(test)]
@@ -79,14 +85,14 @@ mod tests {
 
     #[test]
     fn a_packet_comes_back_unchanged_and_a_large_one_in_segments() {
-        let addresses = [[1; 16], [2; 16]].concat();
+        let addresses = [[1; 16], [2; 16]];
         let mut translator = Ipv6Translator::default();
-        let small = ipv6_packet(&addresses, vec![0x50; 100]);
+        let small = ipv6_packet(addresses, &[0x50; 100]).unwrap();
         let translated = translator.translate(&small).unwrap();
         assert_eq!(translator.translate(&translated), None);
         assert_eq!(translator.translate_back(&translated), Some(vec![small]));
 
-        let large = translator.translate(&ipv6_packet(&addresses, vec![0x50; 2000])).unwrap();
+        let large = translator.translate(&ipv6_packet(addresses, &[0x50; 2000]).unwrap()).unwrap();
         let segments = translator.translate_back(&large).unwrap();
         assert_eq!(Vec::from_iter(segments.iter().map(Vec::len)), [MIN_MTU, 820]);
     }

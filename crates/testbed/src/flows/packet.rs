@@ -1,177 +1,190 @@
-//! Reads and rewrites IPv4 packets (RFC 791, 768 and 9293). This module does no I/O.
+//! Reads and rewrites IPv4 packets with TCP or UDP. This module does no I/O.
+//!
+//! The length of a packet is that of its bytes. The length in its header is not trusted, because it
+//! can be 0 in a packet that the kernel has not split yet.
 
-use super::segment::FIN;
+use etherparse::{IpFragOffset, IpNumber, Ipv4Header, Ipv4HeaderSlice, TcpHeader, TcpSlice, UdpHeader};
 
-pub(super) const TCP: u8 = libc::IPPROTO_TCP as u8;
-const UDP: u8 = libc::IPPROTO_UDP as u8;
-const PUSH: u8 = 0x08;
-const SYN_AND_ACK: u8 = 0x12;
-const RESET_AND_ACK: u8 = 0x14;
-const MORE_FRAGMENTS: u16 = 0x2000;
 /// The MTU of Ethernet.
 const MAX_SEGMENT_BYTES: usize = 1500;
 /// A multiple of 8 that also fits through tunnels.
 const FRAGMENT_DATA_BYTES: usize = 1200;
 
-/// The protocol and the start of its header, if that is a whole header of TCP or UDP.
-pub(super) fn transport(packet: &[u8]) -> Option<(u8, usize)> {
-    let header = packet.first_chunk::<20>()?;
-    let (start, fragment_offset) = (4 * usize::from(header[0] & 0xf), u16::from_be_bytes([header[6], header[7]]) << 3);
-    let length = match header[9] {
-        TCP => 20,
-        UDP => 8,
-        _ => return None,
-    };
-    (start >= 20 && fragment_offset == 0 && packet.len() >= start + length).then_some((header[9], start))
+/// The IP header and the TCP segment; `None` for any other packet.
+pub(super) fn parse_tcp(packet: &[u8]) -> Option<(Ipv4HeaderSlice<'_>, TcpSlice<'_>)> {
+    let (ip, payload) = parse_ip(packet, IpNumber::TCP)?;
+    Some((ip, TcpSlice::from_slice(payload).ok()?))
+}
+
+/// The two headers and the data; `None` for any other packet.
+fn parse_udp(packet: &[u8]) -> Option<(Ipv4HeaderSlice<'_>, UdpHeader, &[u8])> {
+    let (ip, payload) = parse_ip(packet, IpNumber::UDP)?;
+    let (udp, data) = UdpHeader::from_slice(payload).ok()?;
+    Some((ip, udp, data))
+}
+
+/// The IP header and its payload, if that begins with a header of this protocol.
+fn parse_ip(packet: &[u8], protocol: IpNumber) -> Option<(Ipv4HeaderSlice<'_>, &[u8])> {
+    let ip = Ipv4HeaderSlice::from_slice(packet).ok()?;
+    let payload = &packet[ip.slice().len()..];
+    (ip.protocol() == protocol && ip.fragments_offset() == IpFragOffset::ZERO).then_some((ip, payload))
 }
 
 /// The source port and the destination port.
 pub(crate) fn ports(packet: &[u8]) -> Option<[u16; 2]> {
-    let (_, start) = transport(packet)?;
-    Some([start, start + 2].map(|at| u16::from_be_bytes([packet[at], packet[at + 1]])))
+    match parse_tcp(packet) {
+        Some((_, tcp)) => Some([tcp.source_port(), tcp.destination_port()]),
+        None => parse_udp(packet).map(|(_, udp, _)| [udp.source_port, udp.destination_port]),
+    }
 }
 
 /// Whether it is TCP with the flag PSH, which Linux sets on the last packet of a write.
 pub(crate) fn ends_write(packet: &[u8]) -> bool {
-    matches!(transport(packet), Some((TCP, start)) if packet[start + 13] & PUSH != 0)
+    parse_tcp(packet).is_some_and(|(_, tcp)| tcp.psh())
 }
 
 /// Whether it is TCP, and longer than its headers.
 pub(crate) fn has_data(packet: &[u8]) -> bool {
-    matches!(transport(packet), Some((TCP, start)) if packet.len() > start + 4 * usize::from(packet[start + 12] >> 4))
+    parse_tcp(packet).is_some_and(|(_, tcp)| !tcp.payload().is_empty())
 }
 
 /// The window of a TCP packet, not scaled.
 pub(super) fn window(packet: &[u8]) -> u16 {
-    let Some((TCP, start)) = transport(packet) else { return 0 };
-    u16::from_be_bytes([packet[start + 14], packet[start + 15]])
+    parse_tcp(packet).map_or(0, |(_, tcp)| tcp.window_size())
 }
 
 /// Whether it accepts a TCP connection.
 pub(crate) fn is_syn_ack(packet: &[u8]) -> bool {
-    matches!(transport(packet), Some((TCP, start)) if packet[start + 13] & SYN_AND_ACK == SYN_AND_ACK)
+    parse_tcp(packet).is_some_and(|(_, tcp)| tcp.syn() && tcp.ack())
 }
 
 /// The reset that takes the place of a TCP packet. It has the sequence number that the receiver expects.
-pub(crate) fn to_reset(packet: &[u8]) -> Option<Vec<u8>> {
-    let (TCP, start) = transport(packet)? else { return None };
-    let mut reset = packet[..start + 20].to_vec();
-    reset[2..4].copy_from_slice(&(start as u16 + 20).to_be_bytes());
-    // The header has five words.
-    reset[start + 12..start + 14].copy_from_slice(&[5 << 4, RESET_AND_ACK]);
-    set_checksums(&mut reset);
-    Some(reset)
+pub fn to_reset(packet: &[u8]) -> Option<Vec<u8>> {
+    let (ip, tcp) = parse_tcp(packet)?;
+    let mut reset = TcpHeader::new(tcp.source_port(), tcp.destination_port(), tcp.sequence_number(), tcp.window_size());
+    reset.acknowledgment_number = tcp.acknowledgment_number();
+    Some(reset_packet(ip.to_header(), reset))
 }
 
 /// The reset for the sender of a TCP packet, with the sequence number that the packet acknowledges.
 pub(crate) fn reset_for_sender(packet: &[u8]) -> Option<Vec<u8>> {
-    let mut reset = to_reset(packet)?;
-    let start = reset.len() - 20;
-    // Swapping the addresses, the ports and the sequence numbers changes no checksum.
-    reset[12..20].rotate_left(4);
-    reset[start..start + 4].rotate_left(2);
-    reset[start + 4..start + 12].rotate_left(4);
-    Some(reset)
+    let (ip, tcp) = parse_tcp(packet)?;
+    let mut reset =
+        TcpHeader::new(tcp.destination_port(), tcp.source_port(), tcp.acknowledgment_number(), tcp.window_size());
+    reset.acknowledgment_number = tcp.sequence_number();
+    Some(reset_packet(reply_header(&ip), reset))
+}
+
+fn reset_packet(ip: Ipv4Header, tcp: TcpHeader) -> Vec<u8> {
+    tcp_packet(ip, &TcpHeader { rst: true, ack: true, ..tcp }, &[])
+}
+
+/// A TCP packet with its length and its checksums.
+pub(super) fn tcp_packet(ip: Ipv4Header, tcp: &TcpHeader, data: &[u8]) -> Vec<u8> {
+    let mut packet = assemble(ip, &tcp.to_bytes(), data);
+    set_checksums(&mut packet);
+    packet
 }
 
 /// The data of a UDP datagram.
-pub(crate) fn udp_data(packet: &[u8]) -> Option<&[u8]> {
-    let (UDP, start) = transport(packet)? else { return None };
-    Some(&packet[start + 8..])
+pub fn udp_data(packet: &[u8]) -> Option<&[u8]> {
+    parse_udp(packet).map(|(_, _, data)| data)
 }
 
 /// The datagram that answers one of UDP. `respond` gets the data of the request.
-pub(crate) fn udp_reply(packet: &[u8], respond: impl Fn(&[u8]) -> Option<Vec<u8>>) -> Option<Vec<u8>> {
-    let (UDP, start) = transport(packet)? else { return None };
-    let (headers, data) = packet.split_at(start + 8);
-    let mut reply = [headers, &respond(data)?].concat();
-    let length = u16::try_from(reply.len()).ok()?;
-    reply[2..4].copy_from_slice(&length.to_be_bytes());
-    reply[start + 4..start + 6].copy_from_slice(&(length - start as u16).to_be_bytes());
-    // Swaps the addresses and the ports.
-    reply[12..20].rotate_left(4);
-    reply[start..start + 4].rotate_left(2);
+pub fn udp_reply(packet: &[u8], respond: impl Fn(&[u8]) -> Option<Vec<u8>>) -> Option<Vec<u8>> {
+    let (ip, request, data) = parse_udp(packet)?;
+    let data = respond(data)?;
+    let mut ip = reply_header(&ip);
+    ip.set_payload_len(UdpHeader::LEN + data.len()).ok()?;
+    let udp = UdpHeader::without_ipv4_checksum(request.destination_port, request.source_port, data.len()).ok()?;
+    let mut reply = assemble(ip, &udp.to_bytes(), &data);
     set_checksums(&mut reply);
     Some(reply)
 }
 
+fn reply_header(request: &Ipv4HeaderSlice<'_>) -> Ipv4Header {
+    Ipv4Header { source: request.destination(), destination: request.source(), ..request.to_header() }
+}
+
 /// Splits a TCP packet as a network card does: inside the kernel it can have 64 KB. Other packets
 /// stay whole. The caller sets the checksums.
-pub(crate) fn segments(packet: &[u8]) -> Vec<Vec<u8>> {
+pub fn segments(packet: &[u8]) -> Vec<Vec<u8>> {
     segments_up_to(MAX_SEGMENT_BYTES, packet)
 }
 
 /// The same for another MTU.
 pub(super) fn segments_up_to(mtu: usize, packet: &[u8]) -> Vec<Vec<u8>> {
-    let start = match transport(packet) {
-        Some((TCP, start)) if packet.len() > mtu => start,
-        _ => return vec![packet.to_vec()],
-    };
-    let header_words = usize::from(packet[start + 12] >> 4).max(5);
-    let (headers, data) = packet.split_at(start + 4 * header_words);
-    let first_sequence = u32::from_be_bytes([4, 5, 6, 7].map(|at| packet[start + at]));
-    split(headers, data, mtu - headers.len(), |segment, offset, is_last| {
-        segment[start + 4..start + 8].copy_from_slice(&first_sequence.wrapping_add(offset as u32).to_be_bytes());
-        if !is_last {
-            segment[start + 13] &= !(PUSH | FIN);
+    let Some((ip, tcp)) = parse_tcp(packet).filter(|_| packet.len() > mtu) else { return vec![packet.to_vec()] };
+    let data = tcp.payload();
+    let size = mtu - ip.slice().len() - tcp.header_len();
+    let segment = |(index, chunk): (usize, &[u8])| {
+        let offset = index * size;
+        let mut header = tcp.to_header();
+        header.sequence_number = header.sequence_number.wrapping_add(offset as u32);
+        if offset + chunk.len() < data.len() {
+            header.psh = false;
+            header.fin = false;
         }
-    })
+        assemble(ip.to_header(), &header.to_bytes(), chunk)
+    };
+    data.chunks(size).enumerate().map(segment).collect()
 }
 
 /// Splits a packet into IP fragments. The kernel sets their checksums when they are sent.
-pub(crate) fn fragments(packet: &[u8]) -> Vec<Vec<u8>> {
-    let header_words = packet.first().map_or(0, |byte| usize::from(byte & 0xf)).max(5);
-    let Some((header, data)) = packet.split_at_checked(4 * header_words) else { return Vec::new() };
-    // The kernel would replace the id 0 by another one in each fragment.
-    let id = u16::from_be_bytes([header[4], header[5]]).max(1);
-    split(header, data, FRAGMENT_DATA_BYTES, |fragment, offset, is_last| {
-        let flags = if is_last { 0 } else { MORE_FRAGMENTS };
-        fragment[4..6].copy_from_slice(&id.to_be_bytes());
-        fragment[6..8].copy_from_slice(&(flags | (offset / 8) as u16).to_be_bytes());
-    })
+pub fn fragments(packet: &[u8]) -> Vec<Vec<u8>> {
+    let Ok((ip, data)) = Ipv4Header::from_slice(packet) else { return Vec::new() };
+    let fragment = |(index, chunk): (usize, &[u8])| {
+        let offset = index * FRAGMENT_DATA_BYTES;
+        let header = Ipv4Header {
+            // The kernel would replace the id 0 by another one in each fragment.
+            identification: ip.identification.max(1),
+            dont_fragment: false,
+            more_fragments: offset + chunk.len() < data.len(),
+            fragment_offset: IpFragOffset::try_new((offset / 8) as u16).ok()?,
+            ..ip.clone()
+        };
+        Some(assemble(header, &[], chunk))
+    };
+    data.chunks(FRAGMENT_DATA_BYTES).enumerate().map_while(fragment).collect()
 }
 
-/// Makes a packet of each `size` bytes of data. `adjust` gets it, its offset, and whether it is last.
-fn split(headers: &[u8], data: &[u8], size: usize, adjust: impl Fn(&mut [u8], usize, bool)) -> Vec<Vec<u8>> {
-    let part = |(index, chunk): (usize, &[u8])| {
-        let mut part = [headers, chunk].concat();
-        let length = part.len() as u16;
-        part[2..4].copy_from_slice(&length.to_be_bytes());
-        adjust(&mut part, index * size, (index + 1) * size >= data.len());
-        part
-    };
-    data.chunks(size).enumerate().map(part).collect()
+/// Joins the parts of a packet, and sets its length.
+fn assemble(mut ip: Ipv4Header, transport_header: &[u8], data: &[u8]) -> Vec<u8> {
+    ip.total_len = (ip.header_len() + transport_header.len() + data.len()) as u16;
+    [&ip.to_bytes()[..], transport_header, data].concat()
 }
 
 /// Computes the checksums. The kernel leaves that out for packets that stay on this machine.
-pub(crate) fn set_checksums(packet: &mut [u8]) {
-    let Some((protocol, start)) = transport(packet) else { return };
-    let at = start + if protocol == TCP { 16 } else { 6 };
-    packet[at..at + 2].fill(0);
-    // For UDP, 0 means that there is none.
-    if protocol == TCP {
-        let length = ((packet.len() - start) as u16).to_be_bytes();
-        let sum = checksum(&[&packet[12..20], &[0, TCP], &length, &packet[start..]].concat());
-        packet[at..at + 2].copy_from_slice(&sum);
-    }
-    packet[10..12].fill(0);
-    let sum = checksum(&packet[..start]);
-    packet[10..12].copy_from_slice(&sum);
-}
-
-/// RFC 1071.
-pub(super) fn checksum(bytes: &[u8]) -> [u8; 2] {
-    let words = bytes.chunks(2).map(|pair| u16::from_be_bytes([pair[0], pair.get(1).copied().unwrap_or(0)]));
-    let add = |sum: u16, word| {
-        let (sum, carry) = sum.overflowing_add(word);
-        sum + u16::from(carry)
+pub fn set_checksums(packet: &mut [u8]) {
+    let (mut ip, transport_header) = if let Some((ip, tcp)) = parse_tcp(packet) {
+        let checksum = tcp.calc_checksum_ipv4(ip.source(), ip.destination()).unwrap_or_default();
+        (ip.to_header(), TcpHeader { checksum, ..tcp.to_header() }.to_bytes().to_vec())
+    } else if let Some((ip, udp, _)) = parse_udp(packet) {
+        // For UDP, 0 means that there is none.
+        (ip.to_header(), UdpHeader { checksum: 0, ..udp }.to_bytes().to_vec())
+    } else {
+        return;
     };
-    (!words.fold(0, add)).to_be_bytes()
+    ip.header_checksum = ip.calc_header_checksum();
+    let headers = [&ip.to_bytes()[..], &transport_header].concat();
+    packet[..headers.len()].copy_from_slice(&headers);
 }
 
 #[cfg(test)]
 mod tests {
+    use etherparse::checksum::Sum16BitWords;
+
     use super::*;
+
+    const TCP: u8 = 6;
+    const UDP: u8 = 17;
+    const PUSH: u8 = 0x08;
+    const MORE_FRAGMENTS: u16 = 0x2000;
+
+    fn checksum(bytes: &[u8]) -> [u8; 2] {
+        Sum16BitWords::new().add_slice(bytes).ones_complement().to_ne_bytes()
+    }
 
     #[test]
     fn a_large_packet_is_split_with_the_offset_of_each_part() {
@@ -200,8 +213,12 @@ mod tests {
     fn any_bytes_are_survived_and_a_reset_has_valid_checksums() {
         let mut rng = base::Seed(1).rng();
         let mut resets = 0;
-        for _ in 0..20_000 {
-            let mut packet = Vec::from_iter((0..rng.below(70)).map(|_| *rng.pick(&[0, 0, 0, TCP, UDP, 0x45, 0xff])));
+        for _ in 0..40_000 {
+            let bytes = [0, 0, 0, TCP, UDP, 0x45, 0x50, 0xff];
+            let mut packet = Vec::from_iter((0..rng.below(100)).map(|_| *rng.pick(&bytes)));
+            if !packet.is_empty() && rng.below(2) == 0 {
+                packet[0] = 0x45;
+            }
             let _ = (ports(&packet), ends_write(&packet), has_data(&packet), is_syn_ack(&packet));
             if let Some(reset) = to_reset(&packet) {
                 let start = reset.len() - 20;

@@ -2,12 +2,15 @@
 
 use std::net::SocketAddrV4;
 
-use super::packet::{self, TCP};
+use etherparse::{IpNumber, Ipv4Header, TcpHeader, TcpOptionElement};
+
+use super::packet;
 
 pub(crate) const FIN: u8 = 0x01;
 pub(crate) const SYN: u8 = 0x02;
 pub(crate) const RST: u8 = 0x04;
-pub(crate) const ACK: u8 = 0x10;
+/// The flag that makes [`TcpSegment::ack`] valid.
+pub const ACK: u8 = 0x10;
 
 // The ends of a connection. The sender of a packet is its `Flow::direction`.
 pub(super) const CLIENT: usize = 0;
@@ -16,31 +19,38 @@ pub(super) const SERVER: usize = 1;
 /// A packet, with the end in whose name it is sent.
 pub(super) type ForgedPacket = (usize, Vec<u8>);
 
-pub(crate) struct TcpSegment<'a> {
+/// The fields of a TCP packet that faults need.
+pub struct TcpSegment<'a> {
+    /// The sender.
     pub source: SocketAddrV4,
+    /// The receiver.
     pub destination: SocketAddrV4,
+    /// The sequence number of its first byte.
     pub sequence: u32,
+    /// The next sequence number that its sender expects.
     pub ack: u32,
+    /// The flags, such as [`ACK`].
     pub flags: u8,
+    /// The payload.
     pub data: &'a [u8],
 }
 
 impl<'a> TcpSegment<'a> {
+    /// `None` unless the packet is TCP in IPv4.
     pub fn parse(packet: &'a [u8]) -> Option<TcpSegment<'a>> {
-        let (TCP, start) = packet::transport(packet)? else { return None };
-        let [source_port, destination_port] = packet::ports(packet)?;
-        let word = |at: usize| u32::from_be_bytes([0, 1, 2, 3].map(|index| packet[at + index]));
+        let (ip, tcp) = packet::parse_tcp(packet)?;
+        let flags = [tcp.cwr(), tcp.ece(), tcp.urg(), tcp.ack(), tcp.psh(), tcp.rst(), tcp.syn(), tcp.fin()];
         Some(TcpSegment {
-            source: SocketAddrV4::new(word(12).into(), source_port),
-            destination: SocketAddrV4::new(word(16).into(), destination_port),
-            sequence: word(start + 4),
-            ack: word(start + 8),
-            flags: packet[start + 13],
-            data: packet.get(start + 4 * usize::from(packet[start + 12] >> 4)..)?,
+            source: SocketAddrV4::new(ip.source_addr(), tcp.source_port()),
+            destination: SocketAddrV4::new(ip.destination_addr(), tcp.destination_port()),
+            sequence: tcp.sequence_number(),
+            ack: tcp.acknowledgment_number(),
+            flags: flags.into_iter().fold(0, |bits, flag| (bits << 1) | u8::from(flag)),
+            data: tcp.payload(),
         })
     }
 
-    pub fn has(&self, flag: u8) -> bool {
+    pub(crate) fn has(&self, flag: u8) -> bool {
         self.flags & flag != 0
     }
 
@@ -49,11 +59,11 @@ impl<'a> TcpSegment<'a> {
         self.sequence.wrapping_add(self.data.len() as u32 + u32::from(self.has(FIN)))
     }
 
-    pub fn needs_ack(&self) -> bool {
+    pub(crate) fn needs_ack(&self) -> bool {
         self.end() != self.sequence
     }
 
-    pub fn split_at(&self, offset: usize) -> [TcpSegment<'a>; 2] {
+    pub(crate) fn split_at(&self, offset: usize) -> [TcpSegment<'a>; 2] {
         let (first, second) = self.data.split_at(offset);
         [
             TcpSegment { flags: self.flags & !FIN, data: first, ..*self },
@@ -66,36 +76,34 @@ impl<'a> TcpSegment<'a> {
         self.to_packet_with(u16::MAX)
     }
 
+    /// A packet without options, and with this window.
     pub fn to_packet_with(&self, window: u16) -> Vec<u8> {
-        // Version 4, and a header of five words.
-        let mut bytes = vec![0x45, 0];
-        bytes.extend((40 + self.data.len() as u16).to_be_bytes());
-        // No id, "don't fragment", the time to live, the protocol and the checksum.
-        bytes.extend([0, 0, 0x40, 0, 64, TCP, 0, 0]);
-        bytes.extend(self.source.ip().octets());
-        bytes.extend(self.destination.ip().octets());
-        bytes.extend(self.source.port().to_be_bytes());
-        bytes.extend(self.destination.port().to_be_bytes());
-        bytes.extend(self.sequence.to_be_bytes());
-        bytes.extend(self.ack.to_be_bytes());
-        // Five words, the flags, the window, the checksum and the urgent pointer.
-        bytes.extend([5 << 4, self.flags]);
-        bytes.extend(window.to_be_bytes());
-        bytes.extend([0; 4]);
-        bytes.extend(self.data);
-        packet::set_checksums(&mut bytes);
-        bytes
+        packet::tcp_packet(self.ip_header(), &self.tcp_header(window), self.data)
     }
 
     /// Its header, with the option that acknowledges data after a gap (RFC 2018).
     pub(super) fn to_selective_ack(&self, window: u16, received: &SegmentData) -> Vec<u8> {
-        // Two bytes of padding, the kind and the length.
-        let option = [[1, 1, 5, 10], received.sequence.to_be_bytes(), received.end().to_be_bytes()];
-        let mut bytes = TcpSegment { data: option.as_flattened(), ..*self }.to_packet_with(window);
-        // The header has eight words.
-        bytes[32] = 8 << 4;
-        packet::set_checksums(&mut bytes);
-        bytes
+        let range = TcpOptionElement::SelectiveAcknowledgement((received.sequence, received.end()), [None; 3]);
+        let mut header = self.tcp_header(window);
+        header.set_options(&[TcpOptionElement::Noop, TcpOptionElement::Noop, range]).expect("one range fits");
+        packet::tcp_packet(self.ip_header(), &header, &[])
+    }
+
+    fn ip_header(&self) -> Ipv4Header {
+        Ipv4Header {
+            dont_fragment: true,
+            time_to_live: 64,
+            protocol: IpNumber::TCP,
+            source: self.source.ip().octets(),
+            destination: self.destination.ip().octets(),
+            ..Ipv4Header::default()
+        }
+    }
+
+    fn tcp_header(&self, window: u16) -> TcpHeader {
+        let [fin, syn, rst, psh, ack, urg, ece, cwr] = std::array::from_fn(|bit| self.has(1 << bit));
+        let plain = TcpHeader::new(self.source.port(), self.destination.port(), self.sequence, window);
+        TcpHeader { acknowledgment_number: self.ack, fin, syn, rst, psh, ack, urg, ece, cwr, ..plain }
     }
 }
 

@@ -12,7 +12,6 @@ pub const TOXIC_MARK: u32 = super::DISCARD_MARK + 0xff_ffff;
 
 /// A request to the relay in a helper.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum ToxicRequest {
     /// Starts the toxic of a fault.
     Begin(u32, AddressedToxic),

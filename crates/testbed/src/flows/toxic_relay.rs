@@ -56,8 +56,9 @@ impl AddressedToxic {
     }
 }
 
+/// The toxics in force, and the connections that are relayed for them.
 #[derive(Default)]
-pub(crate) struct ToxicRelay {
+pub struct ToxicRelay {
     /// By fault and node.
     toxics: BTreeMap<(u32, Option<IpAddr>), (AddressedToxic, Arc<ActiveToxic>)>,
     joining: BTreeMap<ConnectionEnds, JoiningConnection>,
@@ -81,6 +82,7 @@ struct JoiningConnection {
 }
 
 impl ToxicRelay {
+    /// Begins to apply the toxic of a fault.
     pub fn begin(&mut self, fault: u32, addressed: AddressedToxic) {
         let active = ActiveToxic::new(addressed.toxic);
         self.changes.push(ToxicChange::Begun(addressed.clone(), Arc::clone(&active)));
@@ -125,6 +127,7 @@ impl ToxicRelay {
         !segment.needs_ack()
     }
 
+    /// When [`ToxicRelay::advance`] next has something to do.
     pub fn next_due(&self) -> Option<Time> {
         self.next_due
     }

@@ -6,6 +6,7 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
+use calls::netlink::LOOPBACK;
 use rustix::thread::UnshareFlags;
 
 use super::host::Host;
@@ -13,7 +14,6 @@ use super::netlink::{Interface, Netlink};
 use super::packet_socket::PacketSocket;
 
 // Interface indexes. The kernel takes the lowest ones for the tunnel devices of a new namespace.
-const LOOPBACK: u32 = 1;
 /// `eth0` of every host.
 pub const HOST_INTERFACE: u32 = 100;
 const BRIDGE: u32 = 200;

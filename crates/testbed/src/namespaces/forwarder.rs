@@ -5,6 +5,7 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use base::{NodeId, Rng, Time};
+use etherparse::Ipv4HeaderSlice;
 use fault::{Delivery, Flow, FlowFilter, FlowPacket, FlowVerdict, LinkRule, PacketShaper};
 use sut::LinkCounters;
 
@@ -77,10 +78,10 @@ struct InterceptedFlow {
 
 /// The links between all hosts, and the frames that are on their way.
 pub struct Forwarder {
-    pub links: BTreeMap<LinkId, Link>,
+    pub(crate) links: BTreeMap<LinkId, Link>,
     flows: FlowFilter,
     payload_faults: BTreeMap<FlowKey, InterceptedFlow>,
-    pub toxics: ToxicRelay,
+    pub(crate) toxics: ToxicRelay,
     /// The packets of `toxics`, which leave at once.
     relayed: VecDeque<Vec<u8>>,
     /// When the latest frame came.
@@ -95,6 +96,7 @@ pub struct Forwarder {
 }
 
 impl Forwarder {
+    /// Links every pair of hosts, without latency or faults.
     pub fn new(hosts: &[Host], rng: Rng) -> Forwarder {
         let pairs = hosts.iter().flat_map(|from| hosts.iter().map(move |to| (*from, *to)));
         let links = pairs.filter(|(from, to)| from != to).map(|link| (link, Link::default())).collect();
@@ -288,7 +290,7 @@ fn ipv4_packet(frame: &[u8]) -> Option<&[u8]> {
 }
 
 fn source_address(packet: &[u8]) -> Option<[u8; 4]> {
-    packet.get(12..)?.first_chunk().copied()
+    Ipv4HeaderSlice::from_slice(packet).ok().map(|header| header.source())
 }
 
 fn flow_packet((from, to): LinkId, bytes: &[u8]) -> FlowPacket {

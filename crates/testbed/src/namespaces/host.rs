@@ -21,6 +21,7 @@ impl Host {
     /// Node addresses must stay below the clients'.
     pub const MAX_NODES: usize = 99;
 
+    /// The host on which a node runs.
     pub fn of_node(node: NodeId) -> Host {
         Host(node.0 as u8 + 1)
     }
@@ -30,6 +31,7 @@ impl Host {
         (1..Host::CLIENTS.0).contains(&self.0).then(|| NodeId(u16::from(self.0) - 1))
     }
 
+    /// Its address in the run's network.
     pub fn ip(self) -> Ipv4Addr {
         Ipv4Addr::new(10, 77, 0, self.0)
     }

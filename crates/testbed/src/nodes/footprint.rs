@@ -147,9 +147,9 @@ const MIN_SHARED_BYTES: u64 = 1 << 20;
 impl ProcStatus {
     fn read(process: &Process) -> Option<ProcStatus> {
         let text = fs::read_to_string(format!("/proc/{}/status", process.pid)).ok()?;
-        let bytes = |name| Some(field(&text, name)? * 1024);
+        let bytes = |name| Some(proc_field(&text, name)? * 1024);
         let anonymous = bytes("RssAnon:")? + bytes("VmSwap:").unwrap_or(0);
-        Some(ProcStatus { threads: field(&text, "Threads:")?, anonymous, shared: bytes("RssShmem:")? })
+        Some(ProcStatus { threads: proc_field(&text, "Threads:")?, anonymous, shared: bytes("RssShmem:")? })
     }
 }
 
@@ -169,11 +169,16 @@ fn memory(processes: &[Process], statuses: &[ProcStatus]) -> Option<u64> {
 /// The proportional set size of a process in bytes, without file pages.
 fn proportional(process: &Process) -> Option<u64> {
     let text = fs::read_to_string(format!("/proc/{}/smaps_rollup", process.pid)).ok()?;
-    Some((field(&text, "Pss_Anon:")? + field(&text, "Pss_Shmem:")? + field(&text, "SwapPss:").unwrap_or(0)) * 1024)
+    Some(
+        (proc_field(&text, "Pss_Anon:")?
+            + proc_field(&text, "Pss_Shmem:")?
+            + proc_field(&text, "SwapPss:").unwrap_or(0))
+            * 1024,
+    )
 }
 
-/// The number behind a name at the start of a line.
-fn field(text: &str, name: &str) -> Option<u64> {
+/// The number after a name at the start of a line, in a file such as `/proc/PID/status`.
+pub fn proc_field(text: &str, name: &str) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
 }
 

@@ -8,13 +8,14 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use base::{Rng, Time};
+use base::Rng;
 use fault::{DamageKind, FileDamage};
 use log::debug;
 use rustix::fs::inotify;
 
 use super::model::pages::{PAGE, Page, WHOLE_FILE, for_each_page, open_for_update, pages_of};
 use super::{Caller, Storage};
+use crate::data::DamageScope;
 use crate::ids::NodeIndex;
 use crate::time::Clock;
 
@@ -26,18 +27,6 @@ const PADDING_LETTERS: &[u8] = b"bcdfghjklmnpqrstvwxz";
 const MIN_PADDING_BYTES: usize = 8;
 /// Fewer of the clients' numbers in a file may be chance.
 const MIN_BARE_VALUES: usize = 3;
-
-/// What tells a node's data from its other files. A fault that names its files ignores it.
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct DamageScope {
-    /// The files that are no data, relative to the node's folder.
-    pub excluded: Vec<PathBuf>,
-    /// A file that was last written before this, and holds no value, may be configuration.
-    pub load_start: Time,
-    /// Some numbers that clients have written. They are looked for if no file has a padded value.
-    pub numbers: Vec<u64>,
-}
 
 /// A file that can be damaged.
 struct DataFile {

@@ -40,7 +40,6 @@ use log::debug;
 use rustix::fs::{FsWord, Stat};
 
 use self::aio::{AioCompletion, AioContextId, AioContexts};
-pub use self::damage::DamageScope;
 use self::initial_files::InitialFiles;
 pub(crate) use self::inodes::real_modification_time;
 use self::inodes::{Inode, Location};

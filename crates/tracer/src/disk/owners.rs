@@ -2,12 +2,11 @@
 
 use std::io;
 use std::os::fd::OwnedFd;
-use std::path::PathBuf;
 
 use rustix::fs::{Mode, Stat};
 use rustix::io::Errno;
 
-use super::inodes::{Inode, Location, Origin, real_modification_time};
+use super::inodes::{Inode, Origin, real_modification_time};
 use super::model::pages::descriptor_path;
 use super::open_file::file_type;
 use super::{Caller, Storage};
@@ -21,22 +20,6 @@ use crate::time::Clock;
 pub(crate) const ROOT: FileOwner = [0, 0];
 
 impl Storage {
-    /// Adopts the files that were put into a node's folder for its containers. They belong to root,
-    /// except for these, which are given by their real paths.
-    pub fn install_files(&mut self, node: NodeIndex, owners: &[(PathBuf, FileOwner)], clock: &Clock) {
-        self.disks[node].has_containers = true;
-        let _ = self.disks[node].create_hidden_folder();
-        self.adopt_new_files(node, clock);
-        for (path, owner) in owners {
-            if let Ok(stat) = rustix::fs::lstat(path)
-                && let Some(inode) = self.known_inode(&stat)
-                && inode.location == Location::Disk(node)
-            {
-                inode.owner = Some(*owner);
-            }
-        }
-    }
-
     /// Sets up a new tmpfs. The kernel may have given it the device number of an earlier one.
     pub fn adopt_tmpfs(
         &mut self,

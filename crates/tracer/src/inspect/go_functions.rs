@@ -30,7 +30,7 @@ struct LineTables<'a> {
 }
 
 /// An instruction that belongs to another line than the one before it.
-pub(super) struct GoLine {
+pub struct GoLine {
     /// From the start of its function.
     pub distance: u64,
     /// Like `shop.Pay at pay.go:7`. Code that was inlined from another file has the line of its call.
@@ -67,7 +67,7 @@ const MAX_LINES_PER_FUNCTION: usize = 2_000;
 const MAX_NAME_BYTES: usize = 1024;
 
 /// The address and name of each function outside the runtime. `text` is the start of the Go code, if known.
-pub(super) fn read(table: &[u8], text: Option<u64>) -> Option<Vec<(u64, &str)>> {
+pub fn read(table: &[u8], text: Option<u64>) -> Option<Vec<(u64, &str)>> {
     let layout = TableLayout::parse(table, text)?;
     Some(layout.own_functions().map(|(address, name, _)| (address, name)).collect())
 }
@@ -85,7 +85,7 @@ pub(super) fn runtime(table: &[u8], text: Option<u64>) -> Option<GoRuntime> {
 }
 
 /// The address and the lines of each of these functions that is wanted.
-pub(super) fn lines(table: &[u8], text: Option<u64>, is_wanted: impl Fn(u64) -> bool) -> BTreeMap<u64, Vec<GoLine>> {
+pub fn lines(table: &[u8], text: Option<u64>, is_wanted: impl Fn(u64) -> bool) -> BTreeMap<u64, Vec<GoLine>> {
     let Some(layout) = TableLayout::parse(table, text) else { return BTreeMap::new() };
     let Some(tables) = &layout.lines else { return BTreeMap::new() };
     let mut lines = BTreeMap::new();

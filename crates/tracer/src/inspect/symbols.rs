@@ -12,7 +12,7 @@ use super::go_functions::{self, GoRuntime};
 
 /// An executable or a shared library.
 #[derive(Default)]
-pub(crate) struct Module {
+pub struct Module {
     /// The name of its file.
     pub name: String,
     /// Sorted by offset.
@@ -21,7 +21,8 @@ pub(crate) struct Module {
     go_runtime: Option<(GoRuntime, BTreeSet<u64>)>,
 }
 
-pub(crate) struct Function {
+/// A function in a [`Module`].
+pub struct Function {
     /// Where it begins in the file, and in the program if that is loaded at address 0.
     pub offset: u64,
     address: u64,
@@ -48,7 +49,7 @@ impl FunctionSymbol {
 }
 
 impl Function {
-    pub fn has_name(&self) -> bool {
+    pub(crate) fn has_name(&self) -> bool {
         !self.symbols.is_empty()
     }
 }
@@ -133,7 +134,7 @@ impl Module {
 
     /// Adds the lines of those of these functions that are in Go, which changes all indices. Returns
     /// the offset and the name of each line. `jump_targets` finds where else a thread may enter one.
-    pub fn add_go_lines(
+    pub(crate) fn add_go_lines(
         &mut self,
         functions: &BTreeSet<usize>,
         data: &[u8],

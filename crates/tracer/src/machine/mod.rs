@@ -4,7 +4,7 @@
 
 mod files;
 mod process_files;
-mod text;
+pub(crate) mod text;
 
 use base::{Rng, Seed};
 

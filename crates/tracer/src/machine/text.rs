@@ -1,7 +1,7 @@
 //! Rewrites the text of real files in `/proc`.
 
 /// Replaces some values in lines of `name: value`.
-pub(crate) fn replace_fields(text: &str, separator: &str, value: impl Fn(&str) -> Option<String>) -> String {
+pub fn replace_fields(text: &str, separator: &str, value: impl Fn(&str) -> Option<String>) -> String {
     let line = |line: &str| {
         if let Some((name, _)) = line.split_once(':')
             && let Some(value) = value(name.trim())
@@ -14,7 +14,7 @@ pub(crate) fn replace_fields(text: &str, separator: &str, value: impl Fn(&str) -
 }
 
 /// Replaces every word that is a number, or `name=number`, and the padding that its width decides.
-pub(crate) fn zero_numbers(text: &str) -> String {
+pub fn zero_numbers(text: &str) -> String {
     let word = |word: &str| match word.split_once('=') {
         Some((name, _)) => format!("{name}=0"),
         None if word.parse::<f64>().is_ok() => "0".into(),

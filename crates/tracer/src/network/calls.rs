@@ -127,7 +127,6 @@ impl CallWatcher {
                     }
                     continue;
                 }
-                _ => continue,
             };
             let Some(call) = call else { continue };
             if matches!(interruptions.last(), Some((_, Interruption::Reset))) {

@@ -35,7 +35,7 @@ mod client_words;
 mod clients;
 mod connect;
 mod dns;
-mod dns_message;
+pub(crate) mod dns_message;
 mod endpoints;
 mod faults;
 pub(crate) mod handlers;

@@ -4,6 +4,8 @@
 use std::net::{SocketAddr, SocketAddrV4};
 use std::os::fd::OwnedFd;
 
+use etherparse::icmpv4::DestUnreachableHeader;
+use etherparse::{Icmpv4Header, Icmpv4Type, IpNumber, Ipv4Header, UdpHeader};
 use log::{debug, trace};
 use rustix::io::Errno;
 use rustix::net;
@@ -14,14 +16,10 @@ use super::real_socket::{for_socket, is_udp};
 use super::sockets::{Holder, Role, SocketId};
 use super::{Network, NetworkEnv, NetworkEvent};
 use crate::ids::NodeIndex;
-use crate::kernel::Plain;
 
 /// The IP and UDP headers, which an ICMP error quotes.
-const HEADER_BYTES: usize = size_of::<IpHeader>() + size_of::<UdpHeader>();
+const HEADER_BYTES: usize = Ipv4Header::MIN_LEN + UdpHeader::LEN;
 pub(crate) const MAX_PAYLOAD_BYTES: usize = u16::MAX as usize - HEADER_BYTES;
-
-const ICMP_DEST_UNREACH: u8 = 3;
-const ICMP_PORT_UNREACH: u8 = 3;
 
 /// An IP packet with UDP or ICMP, on its way.
 pub(crate) struct Datagram {
@@ -30,51 +28,6 @@ pub(crate) struct Datagram {
     addresses: Addresses,
     packet: Vec<u8>,
 }
-
-/// RFC 791. The numbers in all headers are in network order.
-#[repr(C)]
-#[derive(Clone, Copy)]
-struct IpHeader {
-    version_and_words: u8,
-    type_of_service: u8,
-    total_length: u16,
-    identification: u16,
-    fragment: u16,
-    time_to_live: u8,
-    protocol: u8,
-    /// The kernel fills this in.
-    checksum: u16,
-    source: [u8; 4],
-    destination: [u8; 4],
-}
-
-/// RFC 768.
-#[repr(C)]
-#[derive(Clone, Copy)]
-struct UdpHeader {
-    ports: [u16; 2],
-    length: u16,
-    /// 0 means none.
-    checksum: u16,
-}
-
-/// RFC 792.
-#[repr(C)]
-#[derive(Clone, Copy)]
-struct IcmpError {
-    kind: u8,
-    code: u8,
-    checksum: u16,
-    unused: u32,
-    quoted: [u8; HEADER_BYTES],
-}
-
-// SAFETY: integers without padding.
-unsafe impl Plain for IpHeader {}
-// SAFETY: integers without padding.
-unsafe impl Plain for UdpHeader {}
-// SAFETY: integers without padding.
-unsafe impl Plain for IcmpError {}
 
 impl Network {
     pub(super) fn connect_udp(
@@ -119,10 +72,14 @@ impl Network {
         assert!(payload.len() <= MAX_PAYLOAD_BYTES);
         trace!("{} sends a datagram of {} bytes to {}", addresses.local_node, payload.len(), addresses.remote);
         env.checkpoints.note_bytes(addresses.local_node, payload);
-        let ports = [addresses.local.port(), addresses.remote.port()];
-        let length = (size_of::<UdpHeader>() + payload.len()) as u16;
-        let header = UdpHeader { ports: ports.map(u16::to_be), length: length.to_be(), checksum: 0 };
-        let body = [header.as_bytes(), payload].concat();
+        let header = UdpHeader {
+            source_port: addresses.local.port(),
+            destination_port: addresses.remote.port(),
+            length: (UdpHeader::LEN + payload.len()) as u16,
+            // 0 means that there is none.
+            checksum: 0,
+        };
+        let body = [&header.to_bytes()[..], payload].concat();
         self.send_ip(env, addresses.path(), addresses, &body);
     }
 
@@ -144,7 +101,7 @@ impl Network {
         if ports.is_some() && !namespace.has_udp_socket(addresses.remote) {
             debug!("{to} has no UDP port {} for a datagram from {from}", addresses.remote.port());
             let back = PacketPath { from: to, to: from, ports: None };
-            return self.send_ip(env, back, addresses.reversed(), port_unreachable(&packet).as_bytes());
+            return self.send_ip(env, back, addresses.reversed(), &port_unreachable(&packet));
         }
         namespace.inject(&packet, *addresses.remote.ip());
         if let Some(server) = &mut self.hosts[to].name_server {
@@ -155,27 +112,22 @@ impl Network {
     }
 }
 
+/// The kernel fills in the checksum.
 fn ip_packet(path: PacketPath, addresses: Addresses, body: &[u8]) -> Vec<u8> {
-    let protocol = if path.ports.is_some() { libc::IPPROTO_UDP } else { libc::IPPROTO_ICMP };
-    let length = (size_of::<IpHeader>() + body.len()) as u16;
-    let header = IpHeader {
-        version_and_words: 0x45,
-        total_length: length.to_be(),
+    let header = Ipv4Header {
+        total_len: (Ipv4Header::MIN_LEN + body.len()) as u16,
+        dont_fragment: false,
         time_to_live: 64,
-        protocol: protocol as u8,
+        protocol: if path.ports.is_some() { IpNumber::UDP } else { IpNumber::ICMP },
         source: addresses.local.ip().octets(),
         destination: addresses.remote.ip().octets(),
-        ..IpHeader::zeroed()
+        ..Ipv4Header::default()
     };
-    [header.as_bytes(), body].concat()
+    [&header.to_bytes()[..], body].concat()
 }
 
-fn port_unreachable(packet: &[u8]) -> IcmpError {
-    let quoted = *packet.first_chunk().expect("a datagram has both headers");
-    let message = IcmpError { kind: ICMP_DEST_UNREACH, code: ICMP_PORT_UNREACH, checksum: 0, unused: 0, quoted };
-    let (words, _) = message.as_bytes().as_chunks();
-    let sum: u32 = words.iter().map(|word| u32::from(u16::from_be_bytes(*word))).sum();
-    // A one's complement sum is the remainder modulo 2^16 - 1.
-    let checksum = !(sum % 0xffff) as u16;
-    IcmpError { checksum: checksum.to_be(), ..message }
+fn port_unreachable(packet: &[u8]) -> Vec<u8> {
+    let quoted = &packet[..HEADER_BYTES];
+    let header = Icmpv4Header::with_checksum(Icmpv4Type::DestinationUnreachable(DestUnreachableHeader::Port), quoted);
+    [&header.to_bytes()[..], quoted].concat()
 }

@@ -9,8 +9,8 @@ use fault::Hold;
 
 use super::World;
 use crate::data::{
-    BusyThread, Checkpoint, Crash, EventObserver, HoldStats, HostFileUse, LogLine, ModuleCoverage, NodeObserver,
-    Nondeterminism, ProgramId, TracerStats, name,
+    BusyThread, Checkpoint, Crash, HoldStats, HostFileUse, LogLine, ModuleCoverage, NodeObserver, Nondeterminism,
+    ProgramId, TracerStats, name,
 };
 use crate::ids::NodeIndex;
 use crate::inspect::{HoldDraws, call_log, core_file, stacks};
@@ -82,11 +82,6 @@ impl World {
     /// [`run_until`](World::run_until) returns, and does nothing until the breakpoint is taken.
     pub fn observe_nodes(&mut self, observer: NodeObserver) {
         self.inspection.observer.set_callback(observer);
-    }
-
-    /// As [`observe_nodes`](World::observe_nodes), with only the node, the kind and the subject of each event.
-    pub fn observe_events(&mut self, mut observer: EventObserver) {
-        self.observe_nodes(Box::new(move |event| observer(event.node, event.kind, event.subject)));
     }
 
     /// Passes every call between nodes to `observer`, and keeps the [`CallUpdate`]s. Call it before any

@@ -10,9 +10,9 @@ use base::{NodeId, Seed};
 use fault::{CallFilter, DnsAnswer, FileDamage, Flow, LinkRule, PacketCounters, PacketRule};
 
 use super::World;
-use crate::data::{ConnectionId, DiskModel, FileOwner, FileState, LinkStats, PowerCutReport, PowerCutStats};
+use crate::data::{ConnectionId, DamageScope, DiskModel, FileOwner, FileState, LinkStats, PowerCutReport};
 use crate::disk::handlers::announce_aio_event;
-use crate::disk::{Caller, DamageScope, DiskEnv, Storage};
+use crate::disk::{Caller, DiskEnv, Storage};
 use crate::ids::NodeIndex;
 use crate::inspect::Observer;
 use crate::interfaces::NodeNetworks;
@@ -99,7 +99,6 @@ impl World {
 
     /// From now on, nodes reach only the Unix sockets that programs of this world have bound. The
     /// clients' node keeps those of the machine.
-    #[doc(hidden, alias = "internal")]
     pub fn refuse_outside_sockets(&mut self) {
         self.network.refuses_outside_sockets = true;
     }
@@ -190,15 +189,10 @@ impl World {
     }
 
     /// Ends that, and returns the count for [`Flow::evidence`].
-    pub fn end_flow(&mut self, fault: u32, to: NodeId) -> u64 {
-        self.try_end_flow(fault, to).unwrap_or(0)
-    }
-
-    /// As [`end_flow`](Self::end_flow).
     ///
     /// # Errors
     /// Why the fault did not apply to the traffic. It has ended all the same.
-    pub fn try_end_flow(&mut self, fault: u32, to: NodeId) -> Result<u64, String> {
+    pub fn end_flow(&mut self, fault: u32, to: NodeId) -> Result<u64, String> {
         let count = self.network.links_mut().end_flow(fault, to, self.clock.now());
         if let Some(filter) = self.end_call_flow(fault, to) {
             return Ok(filter.hits());
@@ -303,11 +297,6 @@ impl World {
         self.storage.set_model(model);
     }
 
-    /// As [`power_off`](World::power_off), without the list of files.
-    pub fn cut_power(&mut self, node: usize) -> PowerCutStats {
-        self.power_off(node).stats
-    }
-
     /// Cuts a node's power. Its programs are killed, its `/dev/shm` is emptied, and the seed decides
     /// which of the unsynced changes on its disk are lost.
     pub fn power_off(&mut self, node: usize) -> PowerCutReport {
@@ -360,7 +349,6 @@ impl World {
     ///
     /// # Errors
     /// If the file cannot be taken out of its layer.
-    #[doc(hidden, alias = "internal")]
     pub fn adopt_change(&mut self, path: &Path) -> io::Result<()> {
         self.storage.adopt_change(path, &self.clock)
     }
@@ -381,20 +369,12 @@ impl World {
         self.storage.errors(NodeIndex(node))
     }
 
-    /// Writes back the files of a stopped node, and damages one that the seed chooses. Returns what
-    /// was done, or `None` if no file matches and holds data.
+    /// Writes back the files of a stopped node, and damages a data file that the seed chooses. Returns
+    /// what was done, or `None` if no file matches and holds data.
     ///
     /// # Errors
     /// If the file cannot be changed.
-    pub fn damage_file(&mut self, node: usize, damage: &FileDamage) -> io::Result<Option<String>> {
-        self.damage_data(node, damage, &DamageScope::default())
-    }
-
-    /// As [`damage_file`](World::damage_file), but it leaves out the files that are no data.
-    ///
-    /// # Errors
-    /// If the file cannot be changed.
-    pub fn damage_data(&mut self, node: usize, damage: &FileDamage, scope: &DamageScope) -> io::Result<Option<String>> {
+    pub fn damage_file(&mut self, node: usize, damage: &FileDamage, scope: &DamageScope) -> io::Result<Option<String>> {
         self.storage.damage_file(NodeIndex(node), damage, scope, &self.clock, &mut self.rng)
     }
 
@@ -412,13 +392,8 @@ impl World {
         self.storage.exempt(file)
     }
 
-    /// Adopts the files that were put into a node's folder for its containers. They belong to root,
-    /// except for these, which are given by their real paths.
-    pub fn install_files(&mut self, node: usize, owners: &[(PathBuf, FileOwner)]) {
-        self.storage.install_files(NodeIndex(node), owners, &self.clock);
-    }
-
-    /// As [`install_files`](World::install_files), but files cost nothing until a program uses them.
+    /// Installs the files of a node's containers, which cost nothing until a program uses them. They
+    /// belong to root, except for the `owners`, which are given by their real paths.
     /// `folder` lies directly in the node's folder. Beside its own files it has those of the `layers`,
     /// as copies, or as an overlay whose work folder is `.overlay` beside it.
     ///

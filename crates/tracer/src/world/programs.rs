@@ -73,14 +73,12 @@ impl World {
     /// From now on, Python outside containers keeps what it compiles in its node's
     /// [`BYTECODE_FOLDER`](crate::BYTECODE_FOLDER), which ends with the world. Wherever Python has such a folder, it
     /// still finds the modules that were installed with their bytecode.
-    #[doc(hidden, alias = "internal")]
     pub fn cache_bytecode(&mut self) {
         self.caches_bytecode = true;
     }
 
     /// Gives the next programs other process ids than a new world does. The nodes' disks may have the
     /// pid files of an earlier one.
-    #[doc(hidden, alias = "internal")]
     pub fn skip_process_ids(&mut self) {
         (0..self.options.nodes).for_each(|node| self.processes.ids[NodeIndex(node)].skip());
     }
@@ -111,7 +109,7 @@ impl World {
         Ok((running, self.network.adopt_pipe(ours, node)?))
     }
 
-    /// Starts a container on a node, whose files were [installed](World::install_files). The program
+    /// Starts a container on a node, whose files were [installed](World::install_layers). The program
     /// is searched in its own `PATH`, and gets no other variables.
     ///
     /// # Errors
@@ -167,7 +165,6 @@ impl World {
     }
 
     /// Slows every thread down that keeps sending to its own node, or logging the same lines, without a pause.
-    #[doc(hidden, alias = "internal")]
     pub fn limit_local_loops(&mut self) {
         self.scheduler.polling.watch_local_loops();
     }
@@ -178,7 +175,6 @@ impl World {
     }
 
     /// When a program ended by itself, if it has.
-    #[doc(hidden, alias = "internal")]
     pub fn exit_time(&self, running: ProgramId) -> Option<base::Time> {
         self.processes.program(running).exit_time
     }
@@ -209,7 +205,6 @@ impl World {
     }
 
     /// Kills the first process of a program [in a container](World::exec_in), and not its children.
-    #[doc(hidden, alias = "internal")]
     pub fn kill_first_process(&mut self, running: ProgramId) {
         lifecycle::kill_main_process(&mut self.processes, &mut self.scheduler, running);
         self.follow_process_events();

@@ -257,7 +257,10 @@ fn metadata(bench: &mut Bench) {
 fn damage(bench: &mut Bench) {
     let mut damaged = |kind, pattern: &str| {
         bench.script("open log; write 0 data; allocate 1000000");
-        let done = bench.world.damage_file(0, &FileDamage::new(kind, Some(pattern.into()))).expect("it can be changed");
+        let done = bench
+            .world
+            .damage_file(0, &FileDamage::new(kind, Some(pattern.into())), &Default::default())
+            .expect("it can be changed");
         let content = std::fs::read(bench.data().join("log")).expect("a file");
         bench.world.power_off(0);
         (done, content)

@@ -73,7 +73,7 @@ fn run(scenario: &str, faults: &[(u64, Fault)]) {
         match fault {
             Fault::ReverseLink(rule) => world.set_link(0, 1, rule),
             Fault::BothLinks(rule) => [0, 1].into_iter().for_each(|from| world.set_link(from, 1 - from, rule)),
-            Fault::CutPower => _ = world.cut_power(0),
+            Fault::CutPower => _ = world.power_off(0),
             Fault::Boot => _ = start(&mut world, folder, 0, "idle"),
         }
     }

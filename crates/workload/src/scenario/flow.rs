@@ -156,7 +156,6 @@ pub(super) fn within(range: DurationRange, random: f64) -> Duration {
 
 /// When a step is sent, given its enclosing blocks.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct StepSchedule {
     /// A condition, a chance or an empty loop may skip it in every iteration.
     pub is_optional: bool,

@@ -238,7 +238,7 @@ fn algorithm(name: &str) -> Option<hmac::Algorithm> {
 
 fn encode(bytes: &[u8], encoding: &[&str]) -> Option<String> {
     match optional(encoding, "hex")? {
-        "hex" => Some(bytes.iter().map(|byte| format!("{byte:02x}")).collect()),
+        "hex" => Some(hex::encode(bytes)),
         "base64" => Some(STANDARD.encode(bytes)),
         "base64url" => Some(URL_SAFE_NO_PAD.encode(bytes)),
         _ => None,

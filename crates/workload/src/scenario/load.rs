@@ -13,7 +13,6 @@ const DEFAULT_MAX_USERS: usize = 20;
 
 /// The load of one scenario.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct ScenarioLoad {
     /// The index of the scenario.
     pub(super) scenario: usize,

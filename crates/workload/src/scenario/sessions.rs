@@ -73,7 +73,6 @@ impl Sessions {
 
     /// How long a user may pause in one iteration of the longest scenario. A loop without a number of
     /// passes counts once.
-    #[doc(hidden, alias = "internal")]
     pub fn longest_pauses(&self) -> Duration {
         let scenarios = self.script.scenarios[..self.script.setup()].iter();
         let blocks = &self.script.blocks;

@@ -111,8 +111,7 @@ impl CommonHeaders {
         ];
         if let Some(Signer { key, signed_template, is_base64 }) = &self.signer {
             let tag = hmac::sign(key, fill(signed_template, &values).as_bytes());
-            let hex = || tag.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
-            values.push(("signature", if *is_base64 { BASE64.encode(tag) } else { hex() }));
+            values.push(("signature", if *is_base64 { BASE64.encode(tag) } else { hex::encode(tag) }));
         }
         // `{body}` may be signed but not put into a header, because it may contain line breaks.
         values.retain(|(name, _)| *name != "body");

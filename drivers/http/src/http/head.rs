@@ -10,7 +10,6 @@ use super::{BodyReader, MAX_HEAD};
 
 /// The head of a final response.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct ResponseHead {
     /// The status code.
     pub status: u16,

@@ -2,7 +2,6 @@
 
 /// The protocol that a method stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Protocol {
     /// HTTP/1.1 or HTTP/2.
     Http,

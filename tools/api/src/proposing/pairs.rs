@@ -14,7 +14,6 @@ const MAX_PAIRS_PER_GROUP: usize = 12;
 
 /// Two operations to send at once, or one whose object is compared with its entry in a list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RequestPair {
     /// Their names, for `api.pairs`.
     pub operations: Vec<String>,

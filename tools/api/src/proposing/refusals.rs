@@ -224,7 +224,6 @@ fn stem(name: &str) -> Vec<String> {
 }
 
 /// Gives a fuzzer all that is read from a refusal.
-#[doc(hidden)]
 pub fn read_refusal(answer: &str) {
     for complaint in complaints(answer) {
         complaint.is_at("name");

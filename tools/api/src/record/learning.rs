@@ -9,7 +9,6 @@ use super::ApiFinding;
 /// The progress of learning, and the pairs that were tested meanwhile.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct LearningRecord {
     /// The writes that have had their turn.
     pub writes_tried: usize,

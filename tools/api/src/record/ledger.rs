@@ -12,8 +12,6 @@ use crate::recording::source::REST_OF_RECORDING;
 
 /// A test, by the names of its operations or steps.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-#[doc(hidden, alias = "internal")]
 pub enum TestName {
     /// An entry of `api.pairs`.
     Race(Vec<String>),
@@ -24,8 +22,6 @@ pub enum TestName {
 /// How a test has ended. Of two ends of one test, the one that comes later here holds.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(tag = "end", rename_all = "kebab-case")]
-#[non_exhaustive]
-#[doc(hidden, alias = "internal")]
 pub enum TestEnd {
     /// Its partner is refused in that state even when it is sent first, no fault can hit its calls, or
     /// there is no such limit.
@@ -53,7 +49,6 @@ pub enum TestEnd {
 /// The ends of the tests so far. One without an end has had no turn.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[doc(hidden, alias = "internal")]
 pub struct TestLedger {
     ends: BTreeMap<String, TestEnd>,
     /// The recorded writes for which no test can be planned, each with the reason.
@@ -104,7 +99,6 @@ impl TestName {
 
 impl RequestPair {
     /// Its name in a ledger.
-    #[doc(hidden, alias = "internal")]
     pub fn test(&self) -> TestName {
         TestName::Race(self.operations.clone())
     }

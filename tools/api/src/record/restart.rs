@@ -9,7 +9,6 @@ use crate::file::{ApiOperation, OperationKind};
 /// What a restart of the nodes in `api.restarts` has left.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct RestartOutcome {
     /// The names of the writes to those resources of which nothing was lost.
     pub kept: BTreeSet<String>,

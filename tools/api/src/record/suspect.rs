@@ -11,7 +11,6 @@ use crate::proposing::recorded_pairs::is_page;
 /// A trial of a recording that has had a wrong outcome after an undo.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ApiSuspect {
     /// The names of its steps: two for a race, and one for a fault.
     pub operations: Vec<String>,
@@ -20,7 +19,6 @@ pub struct ApiSuspect {
     /// What was wrong, like `new orders`.
     pub views: BTreeSet<String>,
     /// The same as a sentence. Empty in the searches of earlier releases.
-    #[doc(hidden, alias = "internal")]
     pub description: String,
 }
 

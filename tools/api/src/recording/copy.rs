@@ -29,7 +29,6 @@ pub(crate) struct RecordingCopy {
 
 /// An environment variable with a secret that the application knew before the recording began.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-#[non_exhaustive]
 pub struct SecretVariable {
     /// Like `RECORDED_PASSWORD`.
     pub name: String,

@@ -35,7 +35,6 @@ pub(super) fn read(file: &str) -> Result<RecordedTraffic, String> {
 ///
 /// # Errors
 /// What is wrong with the file.
-#[doc(hidden, alias = "internal")]
 pub fn recorded_visit(file: &str) -> Result<RecordedVisit, String> {
     let origin = super::origins::recorded_origin(file)?;
     parse(file, &|text, attachment| RecordedVisit::read(text, &origin, attachment))

@@ -6,8 +6,6 @@ use super::har_file;
 
 /// A server that has got requests of a recording.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
-#[doc(hidden, alias = "internal")]
 pub struct RecordedOrigin {
     /// As in the header `Host`.
     pub host: String,
@@ -30,7 +28,6 @@ pub fn recorded_origin(file: &str) -> Result<String, String> {
 }
 
 /// When the first request of a HAR file was sent, in seconds of the Unix epoch; `None` if it does not say.
-#[doc(hidden, alias = "internal")]
 pub fn recorded_start(file: &str) -> Option<u64> {
     /// From 2000 to 2100. Tools that write no real time write 1970.
     const PLAUSIBLE: std::ops::Range<u64> = 946_684_800..4_102_444_800;
@@ -42,7 +39,6 @@ pub fn recorded_start(file: &str) -> Option<u64> {
 ///
 /// # Errors
 /// What is wrong with a file.
-#[doc(hidden, alias = "internal")]
 pub fn recorded_origins(files: &[String]) -> Result<Vec<RecordedOrigin>, String> {
     let mut all = Vec::new();
     for file in files {

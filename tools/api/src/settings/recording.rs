@@ -16,7 +16,6 @@ pub(crate) struct RecordingSource {
 }
 
 /// A recording without its secrets.
-#[non_exhaustive]
 pub struct SavedRecording {
     /// The value of `api.recording`.
     pub text: String,

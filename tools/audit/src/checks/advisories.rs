@@ -15,7 +15,7 @@ use crate::target::Target;
 
 mod cvss;
 pub mod ecosystem;
-mod osv;
+pub mod osv;
 mod version;
 
 pub const CHECK: Check = Check {

@@ -60,7 +60,8 @@ fn differences(locked: &BTreeMap<String, String>, current: &BTreeMap<String, Str
     changed.chain(gone.map(|name| format!("{name} is gone, or no longer used"))).collect()
 }
 
-fn read_lock(lock: &Path) -> Result<BTreeMap<String, String>, String> {
+/// The SHA-256 hash of each path in a lock file.
+pub fn read_lock(lock: &Path) -> Result<BTreeMap<String, String>, String> {
     let text = base::text::read(lock).map_err(|error| base::io_error::at(lock, error).to_string())?;
     if text.lines().next() != Some(HEADER) {
         return Err(format!("{} does not begin with `{HEADER}`", lock.display()));
@@ -108,5 +109,5 @@ fn sha256(mut source: impl Read) -> io::Result<String> {
     while let length @ 1.. = source.read(&mut buffer)? {
         context.update(&buffer[..length]);
     }
-    Ok(context.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(hex::encode(context.finish()))
 }

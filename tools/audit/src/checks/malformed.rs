@@ -19,7 +19,7 @@ use crate::outcome::{Finding, Outcome, Severity, count};
 use crate::target::{Login, Target};
 
 mod health;
-mod mutate;
+pub(super) mod mutate;
 mod samples;
 
 pub const CHECK: Check = Check::new(

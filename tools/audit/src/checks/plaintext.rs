@@ -4,7 +4,7 @@
 //! share the interface, so there only the audit's own connections are searched.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -12,6 +12,7 @@ use std::time::Duration;
 use base::NodeId;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
+use etherparse::{IpNumber, Ipv4Header, TcpHeader, UdpHeader};
 use rustix::net::sockopt::{self, Timeout};
 use rustix::net::{self, AddressFamily, RecvFlags, SocketFlags, SocketType};
 use testbed::ClientNamespace;
@@ -50,7 +51,7 @@ fn run(target: &Target<'_>, gate: LoadGate) -> CheckResult {
     };
     markers.extend(target.plan.credentials.iter().map(credential));
     let networks: Vec<ClientNamespace> =
-        NodeId::all(target.system.nodes()).filter_map(|node| target.nodes.network(node)).collect();
+        NodeId::all(target.system.nodes()).filter_map(|node| target.nodes.as_host_processes()?.network(node)).collect();
     let clients = Some(target.nodes.clients()).filter(ClientNamespace::is_separate);
     if login.is_ok() {
         target.wait_until(Target::is_over)?;
@@ -144,8 +145,7 @@ impl Marker {
     /// Matches a text as raw bytes, in hexadecimal, and in Base64 at each alignment.
     fn text(what: &str, text: &str) -> Marker {
         let bytes = text.as_bytes();
-        let mut spellings =
-            vec![bytes.to_vec(), bytes.iter().flat_map(|it| format!("{it:02x}").into_bytes()).collect()];
+        let mut spellings = vec![bytes.to_vec(), hex::encode(bytes).into_bytes()];
         let aligned = (0..3).filter_map(|skip| bytes.get(skip..)).map(|rest| &rest[..rest.len() / 3 * 3]);
         spellings.extend(aligned.filter(|part| part.len() >= 6).map(|part| BASE64.encode(part).into_bytes()));
         Marker { what: what.into(), is_credential: false, spellings }
@@ -204,17 +204,18 @@ fn read_flows(socket: &OwnedFd, is_done: &AtomicBool) -> Flows {
 }
 
 /// The sender, receiver and payload of a TCP or UDP packet.
-fn parse_packet(packet: &[u8]) -> Option<(SocketAddr, SocketAddr, &[u8])> {
-    let header = packet.first_chunk::<20>()?;
-    let segment = packet.get(usize::from(header[0] & 0xf) * 4..)?;
-    let payload = match header[9] {
-        6 => segment.get(usize::from(segment.get(12)? >> 4) * 4..)?,
-        17 => segment.get(8..)?,
+pub fn parse_packet(packet: &[u8]) -> Option<(SocketAddr, SocketAddr, &[u8])> {
+    let (ip, segment) = Ipv4Header::from_slice(packet).ok()?;
+    let (source_port, destination_port, payload) = match ip.protocol {
+        IpNumber::TCP => {
+            let (tcp, payload) = TcpHeader::from_slice(segment).ok()?;
+            (tcp.source_port, tcp.destination_port, payload)
+        }
+        IpNumber::UDP => {
+            let (udp, payload) = UdpHeader::from_slice(segment).ok()?;
+            (udp.source_port, udp.destination_port, payload)
+        }
         _ => return None,
     };
-    let address = |ip: usize, port: usize| {
-        let (ip, port) = (*header[ip..].first_chunk::<4>()?, *segment.get(port..)?.first_chunk()?);
-        Some(SocketAddr::new(IpAddr::from(ip), u16::from_be_bytes(port)))
-    };
-    Some((address(12, 0)?, address(16, 2)?, payload))
+    Some(((ip.source, source_port).into(), (ip.destination, destination_port).into(), payload))
 }

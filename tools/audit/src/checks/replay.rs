@@ -78,7 +78,7 @@ fn forgery(target: &Target<'_>) -> CheckResult {
 }
 
 /// The path and body of `altered` with the headers of `signed`; `None` if that changes nothing.
-fn splice(signed: &[u8], altered: &[u8]) -> Option<Vec<u8>> {
+pub fn splice_requests(signed: &[u8], altered: &[u8]) -> Option<Vec<u8>> {
     let ((head, body), (other_head, other_body)) = (bytes::split_http(signed)?, bytes::split_http(altered)?);
     let is_from_altered = |(index, line): &(usize, &str)| *index == 0 || line.starts_with("Content-Length:");
     let lines = other_head
@@ -139,7 +139,7 @@ impl<'a> Experiment<'a> {
         let (signed, original) = self.unsent_write(node)?;
         for _ in 0..MAX_WRITE_TRIES {
             let (other, altered) = self.unsent_write(node)?;
-            if let Some(forged) = splice(&original, &altered) {
+            if let Some(forged) = splice_requests(&original, &altered) {
                 return Ok((signed, other, forged));
             }
         }

@@ -124,7 +124,7 @@ fn read_tables(pid: u32) -> BTreeMap<String, (&'static str, SocketAddr)> {
             let mut fields = line.split_whitespace();
             if let (Some(local), Some(state)) = (fields.nth(1), fields.nth(1))
                 && state == listening
-                && let (Some(address), Some(inode)) = (parse_address(local), fields.nth(5))
+                && let (Some(address), Some(inode)) = (parse_socket_address(local), fields.nth(5))
             {
                 sockets.insert(format!("socket:[{inode}]"), (protocol, address));
             }
@@ -133,8 +133,9 @@ fn read_tables(pid: u32) -> BTreeMap<String, (&'static str, SocketAddr)> {
     sockets
 }
 
-/// The kernel prints an address as 32-bit words in the byte order of the machine.
-fn parse_address(text: &str) -> Option<SocketAddr> {
+/// Reads an address in `/proc/net/tcp`. The kernel prints it as 32-bit words in the byte order of
+/// the machine.
+pub fn parse_socket_address(text: &str) -> Option<SocketAddr> {
     let (ip, port) = text.split_once(':')?;
     let word = |start: usize| u32::from_str_radix(ip.get(start..start + 8)?, 16).ok().map(u32::to_ne_bytes);
     let bytes = (0..ip.len()).step_by(8).map(word).collect::<Option<Vec<_>>>()?.concat();
@@ -152,6 +153,6 @@ mod tests {
         let sockets: Vec<_> = super::read_tables(std::process::id()).into_values().collect();
         assert!(sockets.contains(&("tcp", tcp.local_addr().unwrap())));
         assert!(sockets.contains(&("udp", udp.local_addr().unwrap())));
-        assert_eq!(super::parse_address(&format!("{:032}:0050", 0)), "[::]:80".parse().ok());
+        assert_eq!(super::parse_socket_address(&format!("{:032}:0050", 0)), "[::]:80".parse().ok());
     }
 }

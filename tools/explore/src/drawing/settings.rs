@@ -150,7 +150,6 @@ impl SettingsDraw<'_> {
                 1 => format!("{}{unit}", range.end()),
                 _ => format!("{}{unit}", self.rng.within(range.clone())),
             }),
-            _ => None,
         }
     }
 }

@@ -26,7 +26,6 @@ const DIAGRAM_WIDTH: usize = 100;
 
 /// Failed runs that probably show one bug.
 #[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
 pub struct Failure {
     /// The request, the wrong answer and the fault of the smallest run, in the user's own names.
     pub what_happened: String,

@@ -29,7 +29,6 @@ const MAX_LISTED_MODULES: usize = 4;
 
 /// The results of a search, including its earlier sessions if it was resumed.
 #[derive(Clone, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct ExploreSummary {
     /// The version of this format.
     pub format: u32,

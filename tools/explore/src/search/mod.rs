@@ -45,7 +45,6 @@ It skips what may call out or change other data, but that is a guess. Use a test
 
 /// A search for bugs in the system of one plan.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Exploration<'a> {
     /// The plan. Its seed is that of the first run.
     pub source: PlanSource<'a>,
@@ -77,7 +76,6 @@ pub struct Exploration<'a> {
 
 /// The progress of a search.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum ExploreEvent<'a> {
     /// The search begins or resumes.
     Started {

@@ -185,7 +185,6 @@ impl BasePlan {
             let values = match range {
                 SettingRange::Numbers(range, unit) => [range.start(), range.end()].map(|n| format!("{n}{unit}")).into(),
                 SettingRange::OneOf(values) => values.clone(),
-                _ => Vec::new(),
             };
             for value in values {
                 self.render(&Case { settings: BTreeMap::from([(key.clone(), value)]), ..Case::default() })?;

@@ -7,36 +7,43 @@ use serde_json::{Value, json};
 pub(super) const MAX_REQUEST_BYTES: usize = 64 << 10;
 const MAX_HEADERS: usize = 256;
 
+/// A request to the fault API.
 #[derive(Debug, Default)]
-pub(crate) struct Request {
-    pub method: String,
+pub struct Request {
+    pub(crate) method: String,
     /// Neither it nor the query is decoded.
-    pub path: String,
-    pub query: String,
-    pub headers: Vec<(String, String)>,
-    pub body: Vec<u8>,
+    pub(crate) path: String,
+    pub(crate) query: String,
+    pub(crate) headers: Vec<(String, String)>,
+    pub(crate) body: Vec<u8>,
     /// A service in whose network it has arrived; `None` for that of the clients.
-    pub service: Option<String>,
+    pub(crate) service: Option<String>,
 }
 
-pub(super) enum ParseResult {
+/// How much of a request has arrived.
+pub enum ParseResult {
+    /// More bytes are needed.
     Partial,
     /// The client sends the body after `100 Continue`.
     AwaitsContinue,
+    /// All of it has arrived.
     Complete {
+        /// The request.
         request: Request,
+        /// How many bytes it took.
         length: usize,
+        /// Whether the connection closes after the response.
         is_last: bool,
     },
 }
 
 impl Request {
-    pub fn header(&self, name: &str) -> Option<&str> {
+    pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(other, _)| other.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
     }
 
     /// Reads the request at the front of `bytes`. The error is the response that refuses it.
-    pub(super) fn parse(bytes: &[u8]) -> Result<ParseResult, Response> {
+    pub fn parse(bytes: &[u8]) -> Result<ParseResult, Response> {
         match read(bytes) {
             Ok(ParseResult::Partial | ParseResult::AwaitsContinue) if bytes.len() >= MAX_REQUEST_BYTES => {
                 Err(Response::json(413, &json!({ "error": "the request is longer than 64 KiB" })))
@@ -72,7 +79,7 @@ fn read(bytes: &[u8]) -> Result<ParseResult, String> {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Response {
+pub struct Response {
     pub status: u16,
     pub content_type: &'static str,
     pub body: Vec<u8>,

@@ -18,7 +18,6 @@ const PNG: &str = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAAAAAA6fptVAAAACklEQVR4nGNgA
 
 /// A request of a HAR file, with its response.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct RecordedExchange {
     /// In capitals.
     pub method: String,
@@ -47,17 +46,13 @@ pub struct RecordedExchange {
     /// Whether the file lacks that body.
     pub lacks_content: bool,
     /// What the file calls its TCP connection; empty if it does not say.
-    #[doc(hidden, alias = "internal")]
     pub connection: String,
     /// Where assize's recorder has passed it on, like `app:8000`; empty in other files.
-    #[doc(hidden, alias = "internal")]
     pub service: String,
 }
 
 /// All that a HAR file says about the traffic.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-#[doc(hidden, alias = "internal")]
 pub struct RecordedTraffic {
     /// Those of [`read_recording`].
     pub exchanges: Vec<RecordedExchange>,
@@ -77,7 +72,6 @@ pub fn read_recording(text: &str) -> Result<Vec<RecordedExchange>, ImportError> 
 ///
 /// # Errors
 /// If the text is no HAR file, or too large.
-#[doc(hidden, alias = "internal")]
 pub fn read_traffic(
     text: &str,
     attachment: &mut dyn FnMut(&str) -> Option<Vec<u8>>,

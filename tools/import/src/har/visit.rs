@@ -26,7 +26,6 @@ const CREDENTIALS: &str = "recorded";
 const MAX_LEARNING_PAUSE_MS: u64 = 2000;
 
 /// The steps of a recording.
-#[doc(hidden, alias = "internal")]
 pub struct RecordedVisit {
     draft: Draft,
     steps: Vec<VisitStep>,
@@ -42,7 +41,6 @@ struct VisitStep {
 
 /// How a visit differs from its recording.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[doc(hidden, alias = "internal")]
 pub struct VisitChanges {
     /// The indices of the typed values that are fresh in each visit.
     fresh: BTreeSet<usize>,
@@ -52,8 +50,6 @@ pub struct VisitChanges {
 
 /// The `[workload]` of a plan. Its data `recorded` must be declared if it has credentials.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
-#[doc(hidden, alias = "internal")]
 pub struct LearntVisit {
     /// As TOML.
     pub workload: String,

@@ -13,7 +13,6 @@ const VERSION: u32 = 1;
 
 /// What the cases of a suite caught.
 #[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
 pub struct Evaluation {
     version: u32,
     /// The name of the suite.
@@ -28,7 +27,6 @@ pub struct Evaluation {
 
 /// The runs of one case on unchanged code.
 #[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
 pub struct BaselineCase {
     /// The id of the case.
     pub id: String,
@@ -38,7 +36,6 @@ pub struct BaselineCase {
 
 /// A planted bug or a patch, and how the cases ended with it.
 #[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
 pub struct Mutant {
     /// `raft-kv/stale-read`, or the name of the patch.
     pub name: String,
@@ -53,7 +50,6 @@ pub struct Mutant {
 base::named_enum! {
     /// The outcome for a mutant.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    #[non_exhaustive]
     pub enum MutantStatus {
         /// A case failed.
         Caught => "caught",

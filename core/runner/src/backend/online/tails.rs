@@ -28,15 +28,15 @@ impl MergedTails {
         MergedTails { all: tails.into_iter().map(follower).collect() }
     }
 
-    /// As [`Tail::poll_bodies`]; false once a recorder has ended.
+    /// As [`Tail::poll`]; false once a recorder has ended.
     ///
     /// # Errors
-    /// As [`Tail::poll_bodies`].
-    pub fn poll_bodies(&mut self, report: &mut dyn FnMut(TailEvent, Datum)) -> io::Result<bool> {
+    /// As [`Tail::poll`].
+    pub fn poll(&mut self, report: &mut dyn FnMut(TailEvent, Datum)) -> io::Result<bool> {
         let count = self.all.len() as u32;
         for (number, follower) in (0..).zip(&mut self.all) {
             let TailFollower { tail, waiting, reached } = follower;
-            let is_open = tail.poll_bodies(&mut |event, body| {
+            let is_open = tail.poll(&mut |event, body| {
                 if let TailEvent::Invoked { at, .. } = event {
                     *reached = at;
                 }
@@ -98,7 +98,7 @@ mod tests {
         let mut tails = MergedTails::new([left.tail(), right.tail()]);
         let mut poll = || {
             let mut events = Vec::new();
-            assert!(tails.poll_bodies(&mut |event, _| events.push(event)).unwrap());
+            assert!(tails.poll(&mut |event, _| events.push(event)).unwrap());
             let show = |event: &TailEvent| match event {
                 TailEvent::Invoked { slot, request, at, .. } => format!("{} +{} in {slot}", at.0, request.argument),
                 TailEvent::Ended { slot, at, .. } => format!("{} - in {slot}", at.0),

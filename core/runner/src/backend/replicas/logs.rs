@@ -19,7 +19,7 @@ pub(crate) struct LogComparison {
 impl LogComparison {
     /// Reads lines of `INDEX HASH`. A crash may have torn one, so only hashes of the usual length count.
     pub fn add(&mut self, node: NodeId, text: &str) {
-        let lines = Vec::from_iter(text.trim_start_matches('\u{feff}').lines().filter_map(parse_entry));
+        let lines = Vec::from_iter(text.trim_start_matches('\u{feff}').lines().filter_map(parse_replica_log_entry));
         let mut lengths = BTreeMap::<usize, usize>::new();
         lines.iter().for_each(|(_, hash)| *lengths.entry(hash.len()).or_default() += 1);
         let usual = lengths.iter().max_by_key(|(_, count)| **count).map_or(0, |(length, _)| *length);
@@ -61,7 +61,8 @@ impl LogComparison {
     }
 }
 
-fn parse_entry(line: &str) -> Option<(u64, &str)> {
+/// The index and the hash in one line of a replica's log.
+pub fn parse_replica_log_entry(line: &str) -> Option<(u64, &str)> {
     let mut words = line.split_ascii_whitespace();
     let entry = (words.next()?.parse().ok()?, words.next()?);
     (words.next().is_none() && !line.contains('\0')).then_some(entry)

@@ -118,7 +118,7 @@ fn cell(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::response_code;
-    use crate::run_folder::error_response::compat;
+    use crate::run_folder::error_response::stored;
 
     #[test]
     fn the_response_code_is_that_of_the_protocol() {
@@ -132,7 +132,7 @@ mod tests {
             ("I/O error", None),
             ("", None),
         ] {
-            let status = compat::from_message(reason).map(|response| response.status.to_string());
+            let status = stored::from_message(reason).map(|response| response.status.to_string());
             assert_eq!(status.as_deref().or_else(|| response_code(reason)), code, "{reason}");
         }
     }

@@ -29,7 +29,6 @@ const MAX_FAILURES: usize = 3;
 /// One assertion, over all processes of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct AssertionRecord {
     /// Its message, which identifies it.
     pub message: String,

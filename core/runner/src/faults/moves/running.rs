@@ -174,7 +174,6 @@ impl RunningMove {
                 self.clients.set_access(access);
                 StepResult::Advanced
             }
-            _ => StepResult::Advanced,
         }
     }
 
@@ -205,8 +204,8 @@ impl RunningMove {
     }
 
     /// Gives a fault its time and its nodes. The events of one on a single node are those of that node.
-    fn begin_fault(&mut self, injection: Injection, now: Time) -> StepResult {
-        let mut spec = injection.spec();
+    fn begin_fault(&mut self, mut injection: Injection, now: Time) -> StepResult {
+        let spec = &mut injection.spec;
         if injection.lasts < self.limits.load || spec.effect.rolling_restart().is_some() {
             self.self_ending.insert(injection.id);
         }
@@ -214,7 +213,7 @@ impl RunningMove {
         if let (Some(trigger), FaultTarget::Node(node)) = (&mut spec.trigger, &spec.target) {
             trigger.node.get_or_insert(*node);
         }
-        StepResult::Order(MoveOrder::Begin(Injection { at: now.since(Time::ZERO), fault: spec.into(), ..injection }))
+        StepResult::Order(MoveOrder::Begin(Injection { at: now.since(Time::ZERO), ..injection }))
     }
 
     fn has_happened(&mut self, wait: &MoveWait, faults: &FaultOverview, cluster: &mut dyn Cluster) -> bool {

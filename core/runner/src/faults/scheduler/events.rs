@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use base::{NodeId, Time};
 use fault::{ArmedTriggers, CallNames, EventKind, Injection, Trigger, TriggerHit};
 
-use crate::backend::interface::{Cluster, EventSource};
+use crate::backend::interface::Cluster;
 use crate::run_folder::folder::{Folder, node_logs};
 use crate::run_folder::record::LeaderRecord;
 
@@ -28,7 +28,7 @@ pub(super) struct EventFaults {
 
 impl EventFaults {
     pub(super) fn arm(&mut self, injection: Injection, trigger: Trigger, cluster: &mut dyn Cluster, folder: &Folder) {
-        if !cluster.watch(injection.id, &trigger) {
+        if !cluster.as_event_source().is_some_and(|source| source.watch(injection.id, &trigger)) {
             if trigger.event == EventKind::Log {
                 // Earlier lines must not count.
                 self.log_offsets.get_or_insert_default();
@@ -42,7 +42,9 @@ impl EventFaults {
     /// Stops waiting for a fault's event. Returns the fault if it was waiting.
     pub(super) fn disarm(&mut self, id: u32, cluster: &mut dyn Cluster) -> Option<Injection> {
         let injection = self.waiting.remove(&id)?;
-        cluster.unwatch(id);
+        if let Some(source) = cluster.as_event_source() {
+            source.unwatch(id);
+        }
         self.armed.disarm(id);
         Some(injection)
     }
@@ -77,7 +79,7 @@ impl EventFaults {
     /// The next fault whose event has happened.
     pub(super) fn take_due(&mut self, cluster: &mut dyn Cluster) -> Option<(Injection, TriggerHit)> {
         loop {
-            let hit = self.hits.pop_front().or_else(|| cluster.take_event())?;
+            let hit = self.hits.pop_front().or_else(|| cluster.as_event_source()?.take_event())?;
             if let Some(injection) = self.waiting.remove(&hit.id) {
                 return Some((injection, hit));
             }
@@ -87,7 +89,7 @@ impl EventFaults {
 
 /// The evidence of a fault whose event did not come. For a call, it names those that came instead.
 pub(super) fn why_missed(injection: &Injection, cluster: &dyn Cluster) -> String {
-    let Some(trigger) = injection.spec().trigger else { return String::new() };
+    let Some(trigger) = &injection.spec.trigger else { return String::new() };
     let why = format!("it was to begin {trigger}, and that event did not come in time");
     let (EventKind::Call, Some(log)) = (trigger.event, cluster.call_log()) else { return why };
     let is_end = |node: Option<NodeId>, name: &str| node.is_none_or(|node| node.to_string() == name);

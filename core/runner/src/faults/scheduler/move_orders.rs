@@ -32,10 +32,8 @@ impl FaultScheduler {
     ) -> Result<(), RunError> {
         while let Some(order) = self.next_order(cluster) {
             match order {
-                MoveOrder::Begin(injection) => match injection.spec().trigger {
-                    _ if self.awaits_scrape(&injection.spec(), cluster) => {
-                        self.postpone(injection, None, cluster.now())
-                    }
+                MoveOrder::Begin(injection) => match injection.spec.trigger.clone() {
+                    _ if self.awaits_scrape(&injection.spec, cluster) => self.postpone(injection, None, cluster.now()),
                     Some(trigger) => self.arm(injection, trigger, cluster, journal),
                     None => self.begin_fault(injection, None, cluster, journal)?,
                 },

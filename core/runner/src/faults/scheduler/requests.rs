@@ -99,7 +99,7 @@ impl FaultScheduler {
             self.control.update(&record, FaultState::Refused);
             return Ok(());
         }
-        if injection.spec().optional {
+        if injection.spec.optional {
             journal.make_optional(injection.id)?;
         }
         injection.at = cluster.now().since(Time::ZERO);

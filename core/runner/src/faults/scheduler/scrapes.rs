@@ -78,7 +78,7 @@ impl FaultScheduler {
         let beginning = soon.filter(|transition| transition.begins).map(|transition| transition.injection.clone());
         let mut guarded = BTreeSet::new();
         for injection in beginning.chain(self.events.waiting()) {
-            guarded.extend(exposed_nodes(&injection.spec(), nodes));
+            guarded.extend(exposed_nodes(&injection.spec, nodes));
         }
         for open in self.open.values().filter(|open| can_hit_scrape(&open.fault.spec)) {
             guarded.extend(open.fault.nodes(|_| true));

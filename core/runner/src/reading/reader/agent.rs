@@ -19,7 +19,6 @@ const AGENT_KEYS: [&str; 2] = ["agents", "max_drift"];
 
 /// A plan with what it needs from the controller's machine. It holds secrets.
 #[derive(Clone, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct PortablePlan {
     /// The effective plan.
     text: String,

@@ -42,8 +42,7 @@ fn injectable_faults(backend: &BackendKind, plan: &RunPlan) -> usize {
         has_remote_nodes: backend.is_remote,
         traces_programs: backend.traces_programs,
     };
-    let is_offered =
-        |fault: &&fault::Injection| fault.spec().effect.commands().is_some() || offers(fault, &plan.system);
+    let is_offered = |fault: &&fault::Injection| fault.spec.effect.commands().is_some() || offers(fault, &plan.system);
     plan.faults.iter().filter(is_offered).filter(|fault| support.obstacle(fault, || None).is_none()).count()
 }
 

@@ -58,7 +58,7 @@ fn probe(
         if let Err(failure) = stages.probe_readiness(node, limit)? {
             log::debug!("{node} is not ready");
             let error = error_excerpt(&failure.reason);
-            let response = error_response::compat::from_message(&error);
+            let response = error_response::stored::from_message(&error);
             unready.push(UnreadyNode { node: node.0, error, response });
         }
     }

@@ -117,7 +117,7 @@ impl FileLoss {
 impl fmt::Display for FileLoss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let size = format!("has {} bytes instead of {}", self.size, self.old_size);
-        let sectors = format!("has {} old sector{}", self.sectors, if self.sectors == 1 { "" } else { "s" });
+        let sectors = format!("has {}", base::text::counted(self.sectors, "old sector"));
         match (self.size != self.old_size, self.sectors > 0) {
             (true, true) => write!(f, "{size} and {sectors}"),
             (true, false) => f.write_str(&size),

@@ -10,7 +10,6 @@ use crate::scenario::user::User;
 
 /// A scenario, as its recovery probes need to know it.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct ScenarioOutline {
     /// Its index in the plan.
     pub index: usize,

@@ -34,6 +34,7 @@ const ECOSYSTEMS: [(Option<VersionOrder>, bool, &[&str]); 11] = [
 const DEFAULT_REGISTRIES: [&str; 3] =
     ["https://repo.maven.apache.org/maven2", "https://packagist.org", "https://marketplace.visualstudio.com/vscode"];
 
+/// The ecosystems whose versions can be compared.
 pub fn names() -> impl Iterator<Item = &'static str> + Clone {
     ECOSYSTEMS.iter().flat_map(|(_, _, names)| names.iter().copied())
 }
@@ -48,7 +49,7 @@ pub fn order(ecosystem: &str) -> Option<VersionOrder> {
     ECOSYSTEMS.iter().find(|(_, _, names)| names.contains(&name(ecosystem)))?.0
 }
 
-pub fn is_distribution(ecosystem: &str) -> bool {
+pub(crate) fn is_distribution(ecosystem: &str) -> bool {
     ECOSYSTEMS.iter().any(|(_, is_distribution, names)| *is_distribution && names.contains(&name(ecosystem)))
 }
 

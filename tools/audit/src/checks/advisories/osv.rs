@@ -15,8 +15,11 @@ use crate::outcome::{Finding, Severity};
 /// An installed package.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Package {
+    /// Such as `Go` or `Debian:12`, if it is known.
     pub ecosystem: Option<String>,
+    /// Its name in that ecosystem.
     pub name: String,
+    /// The installed version.
     pub version: String,
 }
 
@@ -30,8 +33,10 @@ impl fmt::Display for Package {
 /// Some databases write `null` for an empty list.
 type List<T> = Option<Vec<T>>;
 
+/// A vulnerability, and the versions of the packages that have it.
 #[derive(Deserialize)]
 pub struct Advisory {
+    /// Its id in the database.
     pub id: String,
     withdrawn: Option<String>,
     summary: Option<String>,

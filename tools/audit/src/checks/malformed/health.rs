@@ -180,7 +180,7 @@ impl<'a> Health<'a> {
     }
 
     fn exit(&self, node: NodeId) -> Option<Harm> {
-        let mut evidence = vec![format!("{node} ended with {}", self.target.nodes.unexpected_exit(node)?)];
+        let mut evidence = vec![format!("{node} ended with {}", self.target.nodes.node_exit(node)?.description)];
         let log = self.target.site().node_folder(node).join("log");
         evidence.extend(
             log_tail(&log, self.offsets.get(&log).copied().unwrap_or_default(), 4)

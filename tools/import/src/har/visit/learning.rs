@@ -12,7 +12,6 @@ const MAX_GUESSES: usize = 8;
 
 /// The first step of a replay that did not get the recorded answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden, alias = "internal")]
 pub struct StepFailure {
     index: usize,
     reason: String,
@@ -27,8 +26,6 @@ impl StepFailure {
 
 /// Why a recording gives no load. Each has what its step has got.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-#[doc(hidden, alias = "internal")]
 pub enum VisitRefusal {
     /// A step fails in the first replay.
     DoesNotReplay(String),

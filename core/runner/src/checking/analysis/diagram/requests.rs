@@ -67,7 +67,6 @@ pub(super) fn find(traffic: &RecordedTraffic<'_>, blamed: &[BlamedRequest]) -> F
                     letter: None,
                 }));
             }
-            _ => {}
         }
     }
     requests.sort_by_key(|request| request.calls[0]);

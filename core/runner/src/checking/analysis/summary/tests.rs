@@ -239,12 +239,19 @@ fn the_data_of_a_fault_gives_the_same_phrase_as_the_text_of_an_earlier_release()
     {
         let text = format!("at = [{{ at = '1s', lasts = '1s', target = 'n2', {settings} }}]");
         let document = plan::Document::parse("plan.toml", &text).unwrap();
-        let schedule = fault::Schedule::from_plan(&document.root(), base::Seed(1), Duration::from_secs(30), 5);
+        let topology = fault::Topology::new(5);
+        let schedule = fault::Schedule::from_plan(
+            fault::FAULTS,
+            &document.root(),
+            base::Seed(1),
+            Duration::from_secs(30),
+            &topology,
+        );
         let injection = schedule.injections.first().expect(&settings);
         let stored =
             FaultRecord { nodes: vec!["n2".into()], end_ns: SECOND, ..FaultRecord::beginning(injection, Time::ZERO) };
         let reworded = FaultRecord { text: "other words".into(), ..stored.clone() };
-        let phrase = fault_phrase(&reworded, vec![FaultFacts::from_spec(injection.id, &injection.spec(), None)]);
+        let phrase = fault_phrase(&reworded, vec![FaultFacts::from_spec(injection.id, &injection.spec, None)]);
         assert!(phrase.contains(expected), "{settings}: {phrase}");
         assert_eq!(phrase, fault_phrase(&stored, Vec::new()), "{settings}");
     }

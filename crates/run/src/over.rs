@@ -3,7 +3,9 @@
 /// A setting and its values.
 #[derive(Debug, PartialEq)]
 pub struct Over {
+    /// The setting, such as `client.processes`.
     pub key: String,
+    /// Its values, as they were written.
     pub values: Vec<String>,
 }
 

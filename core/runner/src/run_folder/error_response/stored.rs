@@ -1,5 +1,5 @@
 //! Reads errors that are only a message: those in the runs of earlier releases, and those of readiness
-//! probes and client programs, whose released interfaces return nothing else.
+//! probes and client programs, whose interfaces return nothing else.
 
 use super::ErrorResponse;
 

@@ -1,4 +1,4 @@
-//! The released form of `expect.invalid`: words that occur in a report.
+//! Matches the form of `expect.invalid` that gives words which must occur in a report.
 
 use report::{Finding, FindingKind, Problem, Verdict};
 use serde_json::Value;

@@ -1,3 +1,0 @@
-//! Released names, kept so that existing programs compile.
-
-pub use sut::tls::{CERT, KEY, SNI, TlsTrust};

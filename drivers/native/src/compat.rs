@@ -1,4 +1,0 @@
-//! Released names, kept so that existing programs compile.
-
-pub use sut::tls::CA;
-pub use sut::tls::INSECURE;

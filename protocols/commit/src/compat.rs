@@ -1,3 +1,0 @@
-//! Released names, kept so that existing programs compile.
-
-pub use crate::{KeyOperation as Act, PlantedBug as Planted};
