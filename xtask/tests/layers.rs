@@ -147,7 +147,10 @@ fn assert_no_circle(folder: &str, above: &[&str]) {
     let source = root().join(folder);
     let mut modules = top_level_modules(&source);
     modules.retain(|module| !above.contains(&module.as_str()));
-    let mut left: Layers = modules.iter().map(|module| (module.clone(), imports(&source, module, &modules))).collect();
+    assert_acyclic(modules.iter().map(|module| (module.clone(), imports(&source, module, &modules))).collect());
+}
+
+fn assert_acyclic(mut left: Layers) {
     while let Some(leaf) = left.keys().find(|module| left[*module].iter().all(|used| !left.contains_key(used))).cloned()
     {
         left.remove(&leaf);
@@ -168,9 +171,32 @@ fn the_modules_in_a_folder_of_the_runner_import_each_other_in_no_circle() {
     }
 }
 
+/// Its folders are topics, not layers: the subjects write to `results::record`, and `results::output` describes them.
 #[test]
 fn the_modules_of_the_api_tester_import_each_other_in_no_circle() {
-    assert_no_circle("tools/api/src", &["lib"]);
+    let source = root().join("tools/api/src");
+    let mut layers = Layers::new();
+    for folder in ["engine", "openapi", "recording", "results", "script"] {
+        for module in top_level_modules(&source.join(folder)) {
+            let path = source.join(folder).join(&module);
+            let mut files = code_below(&path.with_extension("rs"));
+            let first_word = |rest: &str| format!("{folder}::{}", words(rest).next().unwrap_or_default());
+            let mut used =
+                BTreeSet::from_iter(files.values().flat_map(|it| it.split("super::").skip(1)).map(first_word));
+            files.extend(code_below(&path));
+            for rest in files.values().flat_map(|code| code.split("crate::").skip(1)) {
+                let names = Vec::from_iter(rest.splitn(3, "::").take(2).filter_map(|name| words(name).next()));
+                let file = source.join(names.join("/")).with_extension("rs");
+                assert!(names.len() == 2 && file.exists(), "{path:?}: import `crate::{rest:.40}` from its module");
+                assert!(folder != "engine" || names[0] == folder, "{path:?}: the engine must use no other folder");
+                used.insert(names.join("::"));
+            }
+            let name = format!("{folder}::{module}");
+            used.remove(&name);
+            layers.insert(name, used);
+        }
+    }
+    assert_acyclic(layers);
 }
 
 /// `world` imports every part, so no part can know `World`.

@@ -55,7 +55,8 @@ impl<'t> Placeholder<'t> {
 /// Everything in a text that has the syntax of a placeholder, in order.
 pub fn placeholders(text: &str) -> impl Iterator<Item = Placeholder<'_>> {
     text.match_indices('{').filter_map(move |(start, _)| {
-        let rest = &text[start + 1..];
+        // The first character rules out an object of JSON, whose end may be a megabyte away.
+        let rest = Some(&text[start + 1..]).filter(|rest| rest.starts_with(|c: char| c.is_alphabetic() || c == '_'))?;
         let name = &rest[..rest.find(['{', '}'])?];
         // A field is a column of a data file, and may have spaces: `customers.First name`.
         let (word, field) = name.split_once('.').unwrap_or((name, ""));

@@ -4,6 +4,7 @@
 //! basic auth, or as a JSON Web Token. Its value is then replaced everywhere else too, unless it is
 //! a plain word: the password `admin` must not change `/admin/`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use base64::Engine;
@@ -13,6 +14,10 @@ use regex_lite::{Captures, Regex};
 use crate::request::{
     Body, HttpRequest, decode, encode, fixed_text, has_placeholder, literal, outside_placeholders, split_user,
 };
+use crate::values::{file_contents, percent_decoded};
+
+/// Stands for the middle of a file while a text is searched for credentials.
+const FILE_MARK: &str = "assizeFile5c1e0d7b";
 
 /// Values with their names, as JSON, XML and multipart forms write them: (prefix, name, value, suffix).
 static NAMED_VALUES: LazyLock<[Regex; 6]> = LazyLock::new(|| {
@@ -73,6 +78,13 @@ fn is_key(value: &str) -> bool {
 pub(crate) struct Credentials {
     pub variables: Vec<EnvVariable>,
     secrets: Secrets,
+    names: BTreeSet<String>,
+    /// The names of the variables that stand for each value.
+    names_by_value: BTreeMap<String, Vec<String>>,
+    /// For each stem, the number of its last variable.
+    counts: BTreeMap<String, usize>,
+    /// What was cut out of the text that is being searched, by the numbers of the marks.
+    files: Vec<String>,
 }
 
 /// An environment variable, and the first field of the input that it stands for.
@@ -88,12 +100,17 @@ pub(crate) struct EnvVariable {
 impl Credentials {
     /// The placeholder for the value of the field `name`.
     pub(crate) fn variable(&mut self, name: &str, value: &str, line: usize) -> String {
-        let (stem, value) = (variable_name(name), &*fixed_text(value).unwrap_or_else(|| value.into()));
-        if let Some(known) = self.variables.iter().find(|known| known.value == value && known.name.starts_with(&stem)) {
-            return format!("{{env.{}}}", known.name);
+        let stem = variable_name(name);
+        // The caller has decoded the rest of the value.
+        let decoded = |file: &str| percent_decoded(&file.replace("\\/", "/"));
+        let value = &*self.with_files(&fixed_text(value).unwrap_or_else(|| value.into()), decoded);
+        if let Some(known) = self.names_by_value.get(value).into_iter().flatten().find(|it| it.starts_with(&stem)) {
+            return format!("{{env.{known}}}");
         }
-        let mut names = std::iter::once(stem.clone()).chain((2..).map(|number| format!("{stem}_{number}")));
-        let variable = names.find(|name| !self.has(name)).expect("names never run out");
+        let numbered = |number: usize| if number == 1 { stem.clone() } else { format!("{stem}_{number}") };
+        let count = self.counts.entry(stem.clone()).or_default();
+        *count = (*count + 1..).find(|number| !self.names.contains(&numbered(*number))).expect("numbers never run out");
+        let variable = numbered(*count);
         let placeholder = format!("{{env.{variable}}}");
         // A manual may give a name like `api_token` as the value.
         let is_name =
@@ -101,7 +118,7 @@ impl Credentials {
         if is_distinctive(value) && !name.contains(value) && !is_name {
             [value, &literal(value)].iter().for_each(|spelling| self.secrets.add(spelling, &placeholder));
         }
-        self.variables.push(EnvVariable { name: variable, field: name.into(), line, value: value.into() });
+        self.add(EnvVariable { name: variable, field: name.into(), line, value: value.into() });
         placeholder
     }
 
@@ -119,14 +136,16 @@ impl Credentials {
     }
 
     fn declare(&mut self, variable: String, name: &str, line: usize) -> String {
-        if !self.has(&variable) {
-            self.variables.push(EnvVariable { name: variable.clone(), field: name.into(), line, value: String::new() });
+        if !self.names.contains(&variable) {
+            self.add(EnvVariable { name: variable.clone(), field: name.into(), line, value: String::new() });
         }
         format!("{{env.{variable}}}")
     }
 
-    fn has(&self, name: &str) -> bool {
-        self.variables.iter().any(|known| known.name == name)
+    fn add(&mut self, variable: EnvVariable) {
+        self.names.insert(variable.name.clone());
+        self.names_by_value.entry(variable.value.clone()).or_default().push(variable.name.clone());
+        self.variables.push(variable);
     }
 
     /// Replaces the credentials in a request with placeholders.
@@ -209,8 +228,43 @@ impl Credentials {
     }
 
     fn document(&mut self, text: &str, line: usize) -> String {
-        let text = self.named_values(text, line);
-        self.parameters(&text, line)
+        let text = self.without_files(text);
+        let text = self.named_values(&text, line);
+        let text = self.parameters(&text, line);
+        let text = self.with_files(&text, str::to_string);
+        self.files.clear();
+        text
+    }
+
+    /// Cuts out the middle of each file, which has no named value, and would take the patterns most of their time. The
+    /// ends stay, so that a long credential is still recognised.
+    fn without_files(&mut self, text: &str) -> String {
+        const KEPT_BYTES: usize = 256;
+        let mut out = String::new();
+        let mut copied = 0;
+        let files = file_contents(text);
+        if files.is_empty() || text.contains(FILE_MARK) {
+            return text.into();
+        }
+        for file in files {
+            // An escape must not be cut in two.
+            let is_after_escape = |at: &usize| !text[at - 2..*at].contains(['%', '\\']);
+            let Some(start) = (file.start + KEPT_BYTES..file.end - KEPT_BYTES).find(is_after_escape) else { continue };
+            let Some(end) = (start..file.end - KEPT_BYTES).rfind(is_after_escape) else { continue };
+            out += &format!("{}{FILE_MARK}{}{FILE_MARK}", &text[copied..start], self.files.len());
+            self.files.push(text[start..end].into());
+            copied = end;
+        }
+        out + &text[copied..]
+    }
+
+    fn with_files(&self, text: &str, spell: fn(&str) -> String) -> String {
+        if self.files.is_empty() {
+            return text.into();
+        }
+        let file = |number: &str| self.files.get(number.parse::<usize>().ok()?);
+        let pieces = text.split(FILE_MARK).enumerate();
+        pieces.map(|(at, piece)| file(piece).filter(|_| at % 2 == 1).map_or(piece.into(), |file| spell(file))).collect()
     }
 
     fn named_values(&mut self, text: &str, line: usize) -> String {

@@ -78,12 +78,11 @@ impl Draft {
         self.notes.0.iter_mut().for_each(|note| note.lines.dedup());
     }
 
-    /// Takes the credentials out of the requests, and shares their headers. Returns their origins and their number.
+    /// Shares the headers of the requests, whose credentials are replaced. Returns their origins and their number.
     fn prepare_requests(&mut self) -> (Vec<String>, usize) {
         let mut requests: Vec<_> = self.setup.iter_mut().chain(&mut self.scenarios).flat_map(Step::requests).collect();
         for request in &mut requests {
             request.remove_implied_headers();
-            self.credentials.replace_in(request);
             request.validate(&mut self.notes);
             request.keep_field_order(&mut self.notes);
         }
@@ -102,14 +101,22 @@ impl Draft {
     }
 
     /// Only `[workload]`, and the values of its credentials by their names. The plan has those from the data `data`.
+    /// The credentials must already have been replaced in the requests.
     pub(crate) fn finish_workload(mut self, data: &str) -> (String, Pairs) {
         let (origins, _) = self.prepare_requests();
         let known = self.credentials.variables.iter().filter(|it| !it.value.is_empty());
         let values = Pairs::from_iter(known.map(|it| (it.name.clone(), it.value.clone())));
-        let from_data = |text: String, (name, _): &(String, String)| {
-            text.replace(&format!("{{env.{name}}}"), &format!("{{{data}.{name}}}"))
+        let names = BTreeSet::from_iter(values.iter().map(|(name, _)| &**name));
+        let edit = |text: &str| {
+            let text = self.final_text(text);
+            let mut out = String::new();
+            let mut copied = 0;
+            for (start, name) in variables_in(&text).filter(|(_, name)| names.contains(name)) {
+                out.extend([&text[copied..start], data, ".", name]);
+                copied = start + "env.".len() + name.len();
+            }
+            out + &text[copied..]
         };
-        let edit = |text: &str| values.iter().fold(self.final_text(text), from_data);
         let main_origin = origins.first().map_or("", String::as_str);
         let mut writer = PlanWriter { out: String::new(), main_origin, edit: &edit };
         self.write_workload(&mut writer, Settings::default());
@@ -117,12 +124,19 @@ impl Draft {
     }
 
     pub(crate) fn finish(mut self, file_name: &str) -> ImportedPlan {
+        for request in self.setup.iter_mut().chain(&mut self.scenarios).flat_map(Step::requests) {
+            self.credentials.replace_in(request);
+        }
         let (origins, count) = self.prepare_requests();
         let redact = |text: &str| self.credentials.redact(text);
         let stem = file_name.rsplit_once('.').map_or(file_name, |(stem, _)| stem);
         let sections = self.sections(stem, &origins, &|text| self.final_text(text));
-        for it in self.credentials.variables.iter().filter(|it| sections.contains(&["{{env.", &it.name, "}}"].concat()))
-        {
+        let is_doubled = |(start, name): &(usize, &str)| {
+            sections[..*start].ends_with("{{") && sections[start + "env.".len() + name.len()..].starts_with("}}")
+        };
+        let doubled = BTreeSet::from_iter(variables_in(&sections).filter(is_doubled).map(|(_, name)| name));
+        let written = BTreeSet::from_iter(variables_in(&sections).map(|(_, name)| name));
+        for it in self.credentials.variables.iter().filter(|it| doubled.contains(&*it.name)) {
             self.notes
                 .not_translated(it.line, format!("the variable {} right inside braces, which make it text", it.name));
         }
@@ -132,7 +146,7 @@ impl Draft {
         }
         notes.sort_by_key(|note| (note.kind, note.lines[0]));
         let unit = if self.counts_entries { "entry" } else { "line" };
-        let used = self.credentials.variables.iter().filter(|it| sections.contains(&format!("{{env.{}}}", it.name)));
+        let used = self.credentials.variables.iter().filter(|it| written.contains(&*it.name));
         let about = |it: &EnvVariable| (it.name.clone(), format!("`{}` of {unit} {}", printable(&it.field), it.line));
         let variables: Pairs = used.map(about).collect();
         let mut text = format!("# Imported from {}.\n", printable(file_name));
@@ -203,6 +217,12 @@ impl Draft {
             writer.steps("workload.scenario.step", &scenario.steps, &mut BTreeMap::new());
         }
     }
+}
+
+/// The name in each `{env.NAME}`, with the position after the opening brace.
+fn variables_in(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    let placeholders = plan::template::placeholders(text);
+    placeholders.filter_map(|found| Some((found.before().len() + 1, found.name().strip_prefix("env.")?)))
 }
 
 struct PlanWriter<'a> {

@@ -4,17 +4,19 @@
 //! and the pauses between requests become think times.
 //!
 //! - `entry`: the requests and responses. `multipart`: their uploads. `cookies`: where the jar would differ.
-//! - `correlate`: takes tokens and ids from earlier responses. `body`, `page` and `headers`: find
-//!   them there. `shape`: tells them from other values. `leftover`: lists those that were not taken.
+//! - `correlate`: takes tokens and ids from earlier responses. `body`, `headers` and `search` find them there, `json`
+//!   finds them in a request, and `takes` names them. `leftover` lists those that were not taken.
+//! - `page`: the title of a page, and what its form would send.
 //! - `recording`: the same entries as they are, for a replay. `visit`: the steps for a load of new users.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use crate::ImportOptions;
 use crate::draft::{Draft, Step, by_frequency};
 use crate::notes::{ImportError, Notes};
 use crate::request::{Body, HttpRequest, literal, split_url};
 use crate::toml::{Settings, Value};
+use crate::values::{is_token, outside_files};
 
 mod body;
 mod cookies;
@@ -22,11 +24,13 @@ mod correlate;
 mod entry;
 mod graphql;
 mod headers;
+mod json;
 mod leftover;
 pub(crate) mod multipart;
 mod page;
 pub(crate) mod recording;
-mod shape;
+mod search;
+mod takes;
 pub(crate) mod visit;
 
 use cookies::{OwnCookies, SimulatedJar};
@@ -133,7 +137,7 @@ fn steps(chains: &[Chain], left_out: &[Entry], mut jar: SimulatedJar, draft: &mu
         steps.push(Step::from_request(request));
     }
     for (at, (step, pause_ms)) in steps.iter_mut().zip(pauses_ms(chains)).enumerate() {
-        let takes = correlator.takes(at);
+        let takes = correlator.takes.of_step(at);
         if let Some(request) = step.request.as_mut().filter(|_| chains[at][0].status == 304 && needs_body(&takes)) {
             request.headers.retain(|(name, _)| !name.to_ascii_lowercase().starts_with("if-"));
             let message = "a later step needs a value of a cached answer, so the plan fetches that in full";
@@ -279,15 +283,16 @@ fn chains(entries: Vec<Entry>) -> Vec<Chain> {
     /// The requests of a page may come between a redirect and its target.
     const MAX_DISTANCE: usize = 20;
     let mut chains: Vec<Chain> = Vec::new();
-    let mut entries = entries.into_iter();
-    while let Some(entry) = entries.next() {
+    let last_senders = last_senders(&entries);
+    for (index, entry) in entries.into_iter().enumerate() {
+        let is_sent_later = |value: &str| last_senders.get(value).is_some_and(|sender| *sender > index);
         let leads_here = |chain: &&mut Chain| {
             let last = &chain[chain.len() - 1];
             let method_fits = entry.request.method == "GET" || entry.request.method == last.request.method;
             method_fits && last.redirect().is_some_and(|url| Some(url) == entry.resolve(""))
         };
         match chains.iter_mut().rev().take(MAX_DISTANCE).find(leads_here) {
-            Some(chain) if !hides_value(&chain[chain.len() - 1], &entry, entries.as_slice()) => chain.push(entry),
+            Some(chain) if !hides_value(&chain[chain.len() - 1], &entry, is_sent_later) => chain.push(entry),
             _ => chains.push(vec![entry]),
         }
     }
@@ -301,16 +306,32 @@ fn chains(entries: Vec<Entry>) -> Vec<Chain> {
 
 /// Whether a later request sends an id that only the redirect had. A step that follows the
 /// redirect could not take it.
-fn hides_value(redirect: &Entry, target: &Entry, later: &[Entry]) -> bool {
-    let has = |text: &str, value: &str| text.split(['/', '?', '&', '=', '"', ':', ',', ' ', '}']).any(|it| it == value);
-    let sends = |entry: &Entry, value: &str| {
-        has(&entry.request.target, value) || entry.request.body.texts().iter().any(|text| has(text, value))
-    };
+fn hides_value(redirect: &Entry, target: &Entry, is_sent_later: impl Fn(&str) -> bool) -> bool {
     headers::location_values(redirect).iter().any(|(value, ..)| {
-        let is_on_page =
-            has(&target.content, value) && (value.len() >= 8 || target.content.contains(&target.request.target));
-        !sends(redirect, value) && !is_on_page && later.iter().any(|entry| sends(entry, value))
+        let is_on_page = || {
+            let is_clear = value.len() >= 8 || target.content.contains(&target.request.target);
+            is_clear && pieces(&target.content).any(|it| it == *value)
+        };
+        is_sent_later(value) && !sent_pieces(redirect).any(|it| it == *value) && !is_on_page()
     })
+}
+
+/// For each id that a redirect has, the index of the last entry that sends it.
+fn last_senders(entries: &[Entry]) -> HashMap<String, usize> {
+    let ids = BTreeSet::from_iter(entries.iter().flat_map(headers::location_values).map(|(value, ..)| value));
+    let mut senders = HashMap::new();
+    for (index, entry) in entries.iter().enumerate().filter(|_| !ids.is_empty()) {
+        senders.extend(sent_pieces(entry).filter(|it| ids.contains(it)).map(|id| (id.to_string(), index)));
+    }
+    senders
+}
+
+fn sent_pieces(entry: &Entry) -> impl Iterator<Item = &str> {
+    entry.request.body.texts().into_iter().chain([&*entry.request.target]).flat_map(pieces)
+}
+
+fn pieces(text: &str) -> impl Iterator<Item = &str> {
+    outside_files(text).into_iter().flat_map(|text| text.split(['/', '?', '&', '=', '"', ':', ',', ' ', '}']))
 }
 
 /// The request of a step, before correlation.
@@ -389,7 +410,7 @@ fn follow_endpoint(request: &mut HttpRequest, draft: &mut Draft) {
         let url = split_url(value).filter(|_| is_origin || name.eq_ignore_ascii_case("referer"));
         if let Some((origin, target, _)) = url.filter(|(origin, ..)| Some(origin) == draft.main_origin.as_ref()) {
             let (path, query) = target.split_once('?').unwrap_or((&target, ""));
-            let has_token = query.split(['&', '=']).any(shape::is_token);
+            let has_token = query.split(['&', '=']).any(is_token);
             let target = if has_token { path } else { &target };
             *value = format!("{{origin}}{}", if is_origin { "" } else { target });
             set_variable(draft, "origin", &origin);

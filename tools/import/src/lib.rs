@@ -4,6 +4,8 @@
 //! - [`import`]: recognizes the format, and returns the plan with its [`Note`]s.
 //! - [`read_recording`]: the requests of a HAR file as they are.
 //! - [`RecordedVisit`]: the same as a scenario in which each visit is a new user.
+//! - [`values`]: what is a token, an id or a typed value, for every tool that reads a recording.
+//! - [`html`]: the fields and the text of a recorded page.
 //! - `har`, `curl`, `jmx`: each reads one format into a `draft`, whose steps hold `request`s.
 //! - `credentials`: replaces credentials by `{env.NAME}`. `toml`: writes the settings.
 
@@ -13,12 +15,14 @@ mod credentials;
 mod curl;
 mod draft;
 mod har;
+pub mod html;
 mod jmx;
 mod notes;
 mod request;
 #[cfg(test)]
 mod tests;
 mod toml;
+pub mod values;
 
 pub use har::recording::{RecordedExchange, RecordedTraffic, read_recording, read_traffic};
 pub use har::visit::{LearntVisit, RecordedVisit, StepFailure, VisitChanges, VisitRefusal};

@@ -1,6 +1,8 @@
 //! An HTTP request as all three formats describe it. Its texts are templates: `{name}` is a
 //! placeholder, and [`literal`] protects text that only looks like one.
 
+use std::collections::BTreeSet;
+
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
@@ -191,19 +193,19 @@ impl HttpRequest {
         if let Some((user, password)) = &self.basic_auth {
             settings.set("basic_auth", Settings::of("user", &**user).with("password", &**password));
         }
-        let mut fields = Settings::default();
         match &self.body {
             Body::None => {}
             Body::Text(text) => settings.set("body", &**text),
             Body::File(file) => settings.set("body_file", &**file),
             Body::Form(pairs) => {
-                pairs.iter().for_each(|(name, value)| fields.append(name, &**value));
-                settings.set("form", fields);
+                settings
+                    .set("form", Settings::grouped(pairs.iter().map(|(name, value)| (&**name, Value::from(&**value)))));
             }
             Body::Multipart(parts) => {
-                let has_table = |name: &str| parts.iter().any(|part| part.name == name && !part.is_field());
-                parts.iter().for_each(|part| fields.append(&part.name, part.value(has_table(&part.name))));
-                settings.set("multipart", fields);
+                let with_table =
+                    BTreeSet::from_iter(parts.iter().filter(|part| !part.is_field()).map(|part| &part.name));
+                let fields = parts.iter().map(|part| (&*part.name, part.value(with_table.contains(&part.name))));
+                settings.set("multipart", Settings::grouped(fields));
             }
         }
         settings
@@ -221,7 +223,7 @@ pub(crate) fn bare_variables(json: &str) -> impl Iterator<Item = &str> {
 pub(crate) fn is_mixed<'a>(names: impl Iterator<Item = &'a String>) -> bool {
     let mut names = Vec::from_iter(names);
     names.dedup();
-    std::collections::BTreeSet::from_iter(&names).len() < names.len()
+    BTreeSet::from_iter(&names).len() < names.len()
 }
 
 pub(crate) fn header_lines(headers: &Pairs) -> Value {

@@ -1,5 +1,6 @@
 //! Writes TOML as a person would: settings in their given order, short values on one line.
 
+use std::collections::HashMap;
 use std::fmt::Write;
 
 pub(crate) use plan::toml_text::key;
@@ -9,7 +10,7 @@ use plan::toml_text::{multiline_string, readable_string};
 const MAX_LINE: usize = 110;
 
 /// The value of a setting.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Value {
     Text(String),
     Number(u64),
@@ -97,7 +98,7 @@ impl Value {
 pub(crate) type Edit<'a> = &'a dyn Fn(&str) -> String;
 
 /// The settings of a table, in order.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Settings(pub Vec<(String, Value)>);
 
 impl Settings {
@@ -116,6 +117,20 @@ impl Settings {
             Some((_, old)) => *old = value.into(),
             None => self.0.push((name.into(), value.into())),
         }
+    }
+
+    /// One setting for each name, which is a list if the name has several values.
+    pub(crate) fn grouped<'a>(pairs: impl Iterator<Item = (&'a str, Value)>) -> Settings {
+        let mut indices = HashMap::new();
+        let mut groups: Vec<(&str, Vec<Value>)> = Vec::new();
+        for (name, value) in pairs {
+            let index = *indices.entry(name).or_insert(groups.len());
+            groups.extend((index == groups.len()).then_some((name, Vec::new())));
+            groups[index].1.push(value);
+        }
+        let one_or_all =
+            |mut values: Vec<Value>| if values.len() == 1 { values.remove(0) } else { Value::List(values) };
+        Settings(groups.into_iter().map(|(name, values)| (name.into(), one_or_all(values))).collect())
     }
 
     /// Adds a value to a setting, which becomes a list with the second.

@@ -1,19 +1,13 @@
 //! The values in a response's body that a later request may send: in JSON, HTML and XML.
 
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
 
-use regex_lite::{Captures, Regex};
 use serde_json::Value as Json;
 
 use super::entry::Entry;
-use super::page;
+use crate::html::{self, Tag};
 use crate::request::split_url;
 use crate::toml::{Settings, Value};
-
-/// An attribute with an entity in its value.
-static ESCAPED_ATTRIBUTE: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r#"\s(data-[\w-]+)="([^"&]*&[^"]*)""#).expect("a valid pattern"));
 
 /// An extractor for the match with this index.
 pub(super) fn nth(kind: &str, pattern: &str, index: usize) -> Value {
@@ -29,7 +23,8 @@ pub(super) fn body_values(entry: &Entry) -> Vec<(String, String, Value)> {
     match serde_json::from_str::<Json>(text) {
         Ok(json) => json_values(&json, &entry.request.origin),
         Err(_) if entry.is_html() => {
-            escaped_attributes(text).into_iter().chain(hidden_values(text).into_iter().rev()).collect()
+            let tags = Vec::from_iter(html::tags(text));
+            escaped_attributes(text, &tags).into_iter().chain(hidden_values(&tags).into_iter().rev()).collect()
         }
         Err(_) if entry.content_type.contains("xml") && !entry.is_asset() => {
             xml_values(text).into_iter().rev().collect()
@@ -67,33 +62,38 @@ fn xml_values(xml: &str) -> Vec<(String, String, Value)> {
 }
 
 /// `(value, name, extractor)` of each hidden input and `meta` tag.
-fn hidden_values(html: &str) -> Vec<(String, String, Value)> {
+fn hidden_values(tags: &[Tag]) -> Vec<(String, String, Value)> {
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
-    let value = |tag: &page::Tag| {
+    let value = |tag: &Tag| {
         let name = tag.get("name").filter(|name| !name.contains(['"', '\\']))?;
         let is_word = name.chars().all(|c| c.is_ascii_alphabetic() || c == '_');
-        let selector = format!("{}[name={}]", tag.name, if is_word { name.into() } else { format!("\"{name}\"") });
+        let selector = format!("{}[name={}]", tag.name, if is_word { name.clone() } else { format!("\"{name}\"") });
         let count = *counts.entry(selector.clone()).and_modify(|count| *count += 1).or_insert(1);
-        let attribute = if tag.name == "meta" { "content" } else { "value" };
-        let value = tag.get(attribute).filter(|_| tag.name == "meta" || tag.get("type") == Some("hidden"))?;
+        let attribute = tag.hidden_attribute()?;
+        let value = tag.get(attribute)?;
         let extractor = match count {
             1 => format!("css {selector} @{attribute}").into(),
             _ => Settings::of("css", selector).with("attribute", attribute).with("match", count).into(),
         };
-        Some((value.to_string(), name.to_string(), extractor))
+        Some((value, name, extractor))
     };
-    page::tags(html).iter().filter_map(value).collect()
+    tags.iter().filter_map(value).collect()
 }
 
 /// `(value, name, extractor)` of each `data-` attribute that a regular expression would not decode.
-fn escaped_attributes(html: &str) -> Vec<(String, String, Value)> {
-    let value = |found: Captures<'_>| {
-        let before = format!("{}=\"", &found[1]);
-        let index = html[..found.get(0).map_or(0, |whole| whole.start())].matches(&before).count();
-        let value = html_escape::decode_html_entities(&found[2]).into_owned();
-        (value, found[1]["data-".len()..].into(), nth("text", &format!("{before}*\""), index))
+fn escaped_attributes(html: &str, tags: &[Tag]) -> Vec<(String, String, Value)> {
+    const MAX_ATTRIBUTES: usize = 100;
+    let value = |(attribute, written): &(String, String)| {
+        let name = attribute.strip_prefix("data-").filter(|_| written.contains('&'))?;
+        // The extractor counts in the text of the page, so its index is found there.
+        let before = format!("{attribute}=\"");
+        let mut starts = memchr::memmem::find_iter(html.as_bytes(), &before).map(|start| start + before.len());
+        let index =
+            starts.position(|start| html[start..].strip_prefix(&**written).is_some_and(|it| it.starts_with('"')))?;
+        let value = html_escape::decode_html_entities(written).into_owned();
+        Some((value, name.into(), nth("text", &format!("{before}*\""), index)))
     };
-    ESCAPED_ATTRIBUTE.captures_iter(html).take(100).map(value).collect()
+    tags.iter().flat_map(|tag| &tag.attributes).filter_map(value).take(MAX_ATTRIBUTES).collect()
 }
 
 /// Value, key and pointer of each string and number.

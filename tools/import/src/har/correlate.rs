@@ -4,6 +4,7 @@
 //! latest response with the value. Extractors are preferred in this order: hidden input, JSON,
 //! header, cookie, link, preceding text.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
@@ -12,19 +13,18 @@ use serde_json::Value as Json;
 
 use super::body::{body_values, nth};
 use super::entry::Entry;
-use super::shape::{is_code, is_correlated_header, is_id, is_redacted, is_route, is_token, kind_of};
-use super::{graphql, headers};
+use super::search::SearchedText;
+use super::takes::{Source, Takes};
+use super::{graphql, headers, json};
 use crate::credentials::is_secret;
-use crate::request::{Body, FORM_TYPE, HttpRequest, decode, pack_call, placeholder_name};
+use crate::request::{Body, FORM_TYPE, HttpRequest, decode, pack_call};
 use crate::toml::{Settings, Value};
-
-/// A JSON string or whole number, with its key if it has one.
-pub(super) static JSON_VALUE: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new(r#"((?:"([^"\\]*)"\s*:[\s\[]*)?)(?:"((?:[^"\\]|\\.)*)"|(-?[\d.eE+]+))"#).expect("a valid pattern")
-});
+use crate::values::{
+    file_contents, is_code, is_id, is_redacted, is_route, is_token, kind_of, may_be_token, may_have_values,
+};
 
 /// An XML element that has only text.
-static XML_VALUE: LazyLock<Regex> =
+pub(super) static XML_VALUE: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"(<(?:[\w.-]+:)?([\w.-]+)[^<>]*>)([^<>]+)").expect("a valid pattern"));
 
 /// An escape of a URL or of JSON, or a word that may end in an id.
@@ -40,46 +40,35 @@ const MIN_KIND_BYTES: usize = 4;
 /// How many of the latest responses are searched as text.
 const SEARCHED_PAGES: usize = 10;
 
-/// Where a response has a value.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) struct Source {
-    pub step: usize,
-    /// The name that the response has for it.
-    pub name: String,
-    /// The extractor, in the syntax of `take`.
-    pub extractor: Value,
-    /// Whether the response has it percent-encoded.
-    pub is_encoded: bool,
+/// The headers in which a response names the version of its object.
+const VALIDATORS: [&str; 2] = ["ETag", "Last-Modified"];
+
+/// Whether a header of a request may have a value from a response. `Cookie` and `Referer` have their own rules.
+pub(super) fn is_correlated_header(name: &str) -> bool {
+    may_have_values(name) && !name.eq_ignore_ascii_case("cookie") && !name.eq_ignore_ascii_case("referer")
 }
 
-impl Source {
-    pub(super) fn new(step: usize, name: &str, extractor: Value) -> Source {
-        Source { step, name: name.into(), extractor, is_encoded: false }
-    }
-
-    /// In how many lists the value is. Its position in each may differ between runs.
-    fn lists(&self) -> usize {
-        let Value::Text(pointer) = &self.extractor else { return 0 };
-        pointer.split('/').filter(|key| key.parse::<u64>().is_ok()).count()
-    }
-
-    /// Whether it is a better source than one that was found before it. Of lists, the earlier counts.
-    fn replaces(&self, known: &Source) -> bool {
-        self.lists() == 0 || (self.lists(), self.step) <= (known.lists(), known.step)
-    }
+/// The final response of a step.
+struct Response<'a> {
+    entry: &'a Entry,
+    body: SearchedText<'a>,
+    head: SearchedText<'a>,
+    json: OnceCell<Json>,
 }
 
-/// A `take`, whose name is reserved from its step to its last use.
-struct Take {
-    source: Source,
-    name: String,
-    last_use: usize,
+/// The steps whose responses had one version.
+#[derive(Default)]
+struct VersionSources<'a> {
+    latest: usize,
+    latest_by_target: BTreeMap<&'a str, usize>,
 }
 
 #[derive(Default)]
 pub(super) struct Correlator<'a> {
     /// The final response of each step so far.
-    responses: Vec<&'a Entry>,
+    responses: Vec<Response<'a>>,
+    /// By the header and its value.
+    versions: BTreeMap<(&'static str, String), VersionSources<'a>>,
     /// By value.
     sources: BTreeMap<String, Source>,
     /// By name and value. Small ids are equal by chance, so a field of the same name comes first.
@@ -90,7 +79,7 @@ pub(super) struct Correlator<'a> {
     pub guessed_ids: Vec<String>,
     /// Values that the user typed. A response that echoes one is not its source.
     typed: BTreeSet<String>,
-    takes: Vec<Take>,
+    pub takes: Takes,
 }
 
 impl<'a> Correlator<'a> {
@@ -131,10 +120,9 @@ impl<'a> Correlator<'a> {
 
     /// The placeholder for the version that a conditional request names. Versions of different
     /// objects may be equal, so a response for the same target comes first.
-    fn validator(&mut self, header: &str, value: &str, target: &str, is_read: bool) -> Option<String> {
-        let has_it = |(_, entry): &(usize, &&Entry)| entry.header_values(header).any(|known| known == value);
-        let responses = self.responses.iter().enumerate().filter(has_it);
-        let (step, _) = responses.max_by_key(|(step, entry)| (entry.request.target == target, *step))?;
+    fn validator(&mut self, header: &'static str, value: &str, target: &str, is_read: bool) -> Option<String> {
+        let sources = self.versions.get(&(header, value.into()))?;
+        let step = sources.latest_by_target.get(target).copied().unwrap_or(sources.latest);
         // A read works without it, and a test system may lack the proxy that adds it.
         let optional = Settings::of("header", header).with("default", "").into();
         let extractor = if is_read { optional } else { format!("header {header}").into() };
@@ -164,6 +152,8 @@ impl<'a> Correlator<'a> {
                 let value = decode(&segment.replace('+', "%2B"));
                 *segment =
                     taken.or_else(|| self.placeholder("id", &value)).unwrap_or_else(|| self.embedded_ids(segment));
+            } else if let Some(source) = self.named_token(segment) {
+                *segment = self.take(source);
             } else {
                 *segment = self.embedded_ids(segment);
             }
@@ -197,6 +187,17 @@ impl<'a> Correlator<'a> {
 
     /// Replaces the ids inside a longer value, as in `doc4f7a9c21`, `user:1449164` or an encoded URL.
     fn embedded_ids(&mut self, text: &str) -> String {
+        let mut out = String::new();
+        let mut copied = 0;
+        for file in file_contents(text) {
+            out += &self.ids_in_words(&text[copied..file.start]);
+            out += &text[file.clone()];
+            copied = file.end;
+        }
+        out + &self.ids_in_words(&text[copied..])
+    }
+
+    fn ids_in_words(&mut self, text: &str) -> String {
         let replace = |found: &Captures<'_>| {
             let word = &found[0];
             let starts = word.len().saturating_sub(*EMBEDDED_ID_BYTES.end())..word.len();
@@ -222,41 +223,43 @@ impl<'a> Correlator<'a> {
     }
 
     fn json(&mut self, text: &str) -> String {
-        let mut list_name = String::new();
         // In GraphQL, the field says whose id it takes.
         let plain_id = graphql::first_field(text).map_or("id".into(), |field| format!("{field}Id"));
-        let replace = |found: &Captures<'_>| {
-            // The items of a list have its key.
-            let name = &found.get(2).map_or(list_name.clone(), |name| name.as_str().into());
-            if found.get(2).is_some() {
-                list_name = if found[1].contains('[') { name.clone() } else { String::new() };
-            }
-            let (quote, value) = match found.get(3) {
-                Some(text) => ("\"", serde_json::from_str(&format!("\"{}\"", text.as_str())).unwrap_or_default()),
-                None => ("", found[4].to_string()),
+        let mut out = String::new();
+        let mut copied = 0;
+        for scalar in json::scalars(text) {
+            let name = if scalar.name == "id" { &plain_id } else { scalar.name };
+            let written = &text[scalar.range.clone()];
+            out += &text[copied..scalar.range.start];
+            out += &match self.source(name, &scalar.value(text)) {
+                None if scalar.is_string => self.embedded_ids(written),
+                None => written.into(),
+                Some(source) if !scalar.is_string && self.is_json_string(&source) => {
+                    pack_call(&format!("{{fn.add({}, 0)}}", self.take(source)))
+                }
+                Some(source) => self.take(source),
             };
-            let taken = match (self.placeholder(if name == "id" { &plain_id } else { name }, &value), found.get(3)) {
-                (None, Some(text)) => self.embedded_ids(text.as_str()),
-                (Some(taken), None) if self.was_json_string(&value) => pack_call(&format!("{{fn.add({taken}, 0)}}")),
-                (taken, _) => taken.unwrap_or(value),
-            };
-            format!("{}{quote}{taken}{quote}", &found[1])
-        };
-        JSON_VALUE.replace_all(text, replace).into_owned()
+            copied = scalar.range.end;
+        }
+        out + &text[copied..]
     }
 
-    /// Whether the value that was taken last had quotes in its response, which it would keep.
-    fn was_json_string(&self, value: &str) -> bool {
-        let string = |Take { source, .. }: &Take| {
-            let Value::Text(pointer) = &source.extractor else { return None };
-            let json = serde_json::from_str::<Json>(&self.responses[source.step].content).ok()?;
-            Some(json.pointer(pointer)?.as_str() == Some(value))
-        };
-        self.takes.last().and_then(string).unwrap_or(false)
+    /// Whether a value has quotes in its response, which it would keep.
+    fn is_json_string(&self, source: &Source) -> bool {
+        let Value::Text(pointer) = &source.extractor else { return false };
+        let Response { entry, json, .. } = &self.responses[source.step];
+        let json = json.get_or_init(|| serde_json::from_str(&entry.content).unwrap_or_default());
+        json.pointer(pointer).is_some_and(Json::is_string)
     }
 
     /// The placeholder for the value of the field `name`, if a response had it.
     pub(super) fn placeholder(&mut self, name: &str, value: &str) -> Option<String> {
+        let source = self.source(name, value)?;
+        Some(self.take(source))
+    }
+
+    /// Where a response had the value of the field `name`.
+    fn source(&mut self, name: &str, value: &str) -> Option<Source> {
         if matches!(value, "" | "0" | "-1") || is_redacted(value) || self.typed.contains(value) {
             return None;
         }
@@ -269,12 +272,17 @@ impl<'a> Correlator<'a> {
         let is_deeper = |named: &Source| is_token(value) && self.sources[value].lists() < named.lists();
         let named = self.named_sources.get(&(name.into(), value.into())).filter(|it| !is_deeper(it)).cloned();
         let source = named.or_else(|| self.id_of_kind(name, value)).or_else(|| self.sources.get(value).cloned());
-        let source = source.filter(fits);
-        let Some(source) = source.or_else(|| self.in_text(name, value)) else {
-            self.typed.extend((is_token(value) || is_code(value)).then(|| value.to_string()));
-            return None;
-        };
-        Some(self.take(source))
+        let source = source.filter(fits).or_else(|| self.named_token(value)).or_else(|| self.in_text(name, value));
+        if source.is_none() && (is_token(value) || is_code(value)) {
+            self.typed.insert(value.into());
+        }
+        source
+    }
+
+    /// The source of a token that looks like a word, but that a response has called a token.
+    fn named_token(&self, value: &str) -> Option<Source> {
+        let is_word = may_be_token(value) && value.bytes().all(|byte| byte.is_ascii_alphabetic());
+        self.sources.get(value).filter(|source| is_word && source.name.to_lowercase().ends_with("token")).cloned()
     }
 
     /// The source of a short id among the objects of the kind that its field names, like `productId`.
@@ -291,31 +299,16 @@ impl<'a> Correlator<'a> {
     }
 
     fn take(&mut self, source: Source) -> String {
-        let (stem, now) = (placeholder_name(&source.name), self.responses.len());
-        // A name is free unless another value is taken under it, or still used, after this take.
-        let is_free = |name: &String| {
-            self.takes.iter().all(|it| it.name != *name || it.source == source || it.last_use <= source.step)
-        };
-        let numbered = (2..).map(|number| format!("{stem}_{number}"));
-        let name = std::iter::once(stem.clone()).chain(numbered).find(is_free).expect("names never run out");
-        self.takes.retain(|take| take.name != name || take.source != source);
-        let placeholder = if source.is_encoded {
-            pack_call(&format!("{{fn.url_decode({{{name}}})}}"))
-        } else {
-            format!("{{{name}}}")
-        };
-        self.takes.push(Take { source, name, last_use: now });
-        placeholder
+        self.takes.placeholder(source, self.responses.len())
     }
 
-    fn latest_responses(&self) -> impl Iterator<Item = (usize, &'a Entry)> {
-        self.responses
-            .iter()
-            .copied()
-            .enumerate()
-            .rev()
-            .take(SEARCHED_PAGES)
-            .filter(|(_, page)| page.status < 400 && !page.is_stream())
+    fn latest_responses(&self) -> impl Iterator<Item = (usize, &Response<'a>)> {
+        let latest = self.responses.iter().enumerate().rev().take(SEARCHED_PAGES);
+        latest.filter(|(_, page)| page.entry.status < 400 && !page.entry.is_stream())
+    }
+
+    fn latest_pages(&self) -> impl Iterator<Item = (usize, &SearchedText<'a>)> {
+        self.latest_responses().filter(|(_, page)| page.entry.is_html()).map(|(step, page)| (step, &page.body))
     }
 
     /// The source of an id, if that is JSON.
@@ -336,10 +329,8 @@ impl<'a> Correlator<'a> {
             Err(_) => regex_lite::escape(segment),
         };
         let pattern = Vec::from_iter(segments.iter().enumerate().map(pattern)).join("/") + end;
-        let regex = Regex::new(&pattern).ok()?;
-        let mut pages = self.latest_responses().filter(|(_, page)| page.is_html() && page.content.contains(path));
-        pages.find_map(|(step, page)| {
-            let number = regex.captures_iter(&page.content).position(|found| &found[1] == segments[at])?;
+        self.latest_pages().filter(|(_, page)| page.text.contains(path)).find_map(|(step, page)| {
+            let number = page.match_index(&pattern, "", segments[at])?;
             let name = format!("{}_id", segments[at.saturating_sub(1)]);
             Some(Source::new(step, &name, nth("regex", &pattern, number)))
         })
@@ -348,39 +339,35 @@ impl<'a> Correlator<'a> {
     /// Finds a parameter in the first links of a page to this path.
     fn in_query(&self, path: &str, name: &str, value: &str) -> Option<Source> {
         const MAX_LINKS: usize = 100;
-        let (parameter, file) = (format!("{name}={value}"), path.split_inclusive('/').next_back()?);
-        let (step, page) = self.latest_responses().find(|(_, it)| it.is_html() && it.content.contains(&parameter))?;
+        let file = path.split_inclusive('/').next_back()?;
         let pattern =
             format!(r#"{}\?(?:[^"\s]*[&;])?{}=([\w.~-]+)"#, regex_lite::escape(file), regex_lite::escape(name));
-        let number = Regex::new(&pattern)
-            .ok()?
-            .captures_iter(&page.content)
-            .take(MAX_LINKS)
-            .position(|found| &found[1] == value)?;
-        Some(Source::new(step, name, nth("regex", &pattern, number)))
+        self.latest_pages().find_map(|(step, page)| {
+            let number = page.match_index(&pattern, &format!("{name}="), value).filter(|it| *it < MAX_LINKS)?;
+            Some(Source::new(step, name, nth("regex", &pattern, number)))
+        })
     }
 
     /// Finds a token by the text before it, as in a script of the page or in `Link`.
     fn in_text(&self, name: &str, value: &str) -> Option<Source> {
-        let is_part = |c: char| c.is_ascii_alphanumeric() || "_+/=.:-".contains(c);
         let is_generated =
             (value.len() >= 16 && is_token(value)) || (is_code(value) && (is_id(name) || is_secret(name)));
-        if !is_generated || value.starts_with('/') || !value.chars().all(is_part) {
+        if !is_generated || value.starts_with('/') {
             return None;
         }
         self.latest_responses().find_map(|(step, page)| {
-            let lines = page.header_lines();
-            let is_in_body = page.content.contains(value);
-            let text = if is_in_body { &page.content } else { &lines };
-            let before = &text[..text.find(value)?];
+            let in_body = page.body.before(value);
+            let is_in_body = in_body.is_some();
+            let text = if is_in_body { &page.body } else { &page.head };
+            let before = in_body.or_else(|| page.head.before(value))?;
             // The name before the value, without other values that may change.
             let context = before.chars().rev().take(24).take_while(|c| !c.is_ascii_digit() && !"\n,;&?{<".contains(*c));
             let context = &before[before.len() - context.map(char::len_utf8).sum::<usize>()..];
             let pattern = format!(r"{}([\w+/=.:-]+)", regex_lite::escape(context.trim_start()));
-            let number = Regex::new(&pattern).ok()?.captures_iter(text).position(|found| &found[1] == value)?;
+            let number = (context.len() >= 4).then(|| text.match_index(&pattern, "", value))??;
             let extractor =
                 if is_in_body { nth("regex", &pattern, number) } else { headers::in_headers(&pattern).into() };
-            let is_clear = context.len() >= 4 && (is_in_body || number == 0);
+            let is_clear = is_in_body || number == 0;
             is_clear.then(|| Source::new(step, if name.is_empty() { "value" } else { name }, extractor))
         })
     }
@@ -402,7 +389,16 @@ impl<'a> Correlator<'a> {
                 self.add_source(value, source, &chain[0]);
             }
         }
-        self.responses.push(last);
+        for header in VALIDATORS {
+            for version in last.header_values(header) {
+                let sources = self.versions.entry((header, version.into())).or_default();
+                sources.latest = step;
+                sources.latest_by_target.insert(&last.request.target, step);
+            }
+        }
+        let body = SearchedText::new(&*last.content);
+        let head = SearchedText::new(last.header_lines());
+        self.responses.push(Response { entry: last, body, head, json: OnceCell::new() });
     }
 
     /// Remembers a short id of JSON with the kind of its object.
@@ -430,11 +426,5 @@ impl<'a> Correlator<'a> {
             self.sources.insert(value.clone(), source.clone());
             self.named_sources.extend((name != "id").then_some(((name, value), source)));
         }
-    }
-
-    /// The `take` of a step.
-    pub(super) fn takes(&self, step: usize) -> Settings {
-        let step_takes = self.takes.iter().filter(|take| take.source.step == step);
-        Settings(step_takes.map(|take| (take.name.clone(), take.source.extractor.clone())).collect())
     }
 }

@@ -12,5 +12,6 @@ static FIRST_FIELD: LazyLock<Regex> = LazyLock::new(|| {
 
 /// The first field that the query in a JSON body asks for.
 pub(super) fn first_field(body: &str) -> Option<&str> {
-    Some(FIRST_FIELD.captures(body)?.get(1)?.as_str())
+    let start = memchr::memmem::find(body.as_bytes(), b"\"query\"")?;
+    Some(FIRST_FIELD.captures(&body[start..])?.get(1)?.as_str())
 }

@@ -3,11 +3,11 @@
 
 use regex_lite::Regex;
 
-use super::correlate::Source;
 use super::entry::Entry;
-use super::shape::is_token;
+use super::takes::Source;
 use crate::request::{decode, split_url};
 use crate::toml::{Settings, Value};
+use crate::values::is_token;
 
 const NEXT_PAGE: &str = r#"<([^>]+)>; *rel="next""#;
 

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 
 use plan::template::{DoubledBraces, Template};
 
+use super::correlate::is_correlated_header;
 use super::entry::Entry;
-use super::shape::{is_code, is_correlated_header, is_redacted, is_route, is_token};
 use crate::credentials::basic_auth;
 use crate::notes::Notes;
 use crate::request::{Body, HttpRequest, decode};
+use crate::values::{file_contents, is_code, is_redacted, is_route, is_token};
 
 /// Tokens are compared by their last characters, so that a prefix does not count.
 const COMPARED_BYTES: usize = 12;
@@ -82,9 +83,22 @@ fn places(request: &HttpRequest) -> Vec<(String, String)> {
 
 /// The odd words of a text, whatever escapes of URLs and JSON stand around them.
 fn tokens(text: &str) -> Vec<String> {
+    let text = shortened(text);
     let text = decode(&decode(&text.replace("\\u00", "%").replace("\\n", " ")));
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !matches!(c, '-' | '_'));
     let whole = words.clone().filter(|word| word.len() >= 16 && is_token(word) && !is_route(word));
     let tokens = words.flat_map(|word| word.split(['-', '_'])).filter(|part| is_code(part)).chain(whole);
     tokens.map(|token| token[token.len().saturating_sub(COMPARED_BYTES)..].into()).collect()
+}
+
+/// The text with only the end of each file in it. The state of a page looks like a file, and is a token.
+fn shortened(text: &str) -> String {
+    const KEPT_BYTES: usize = 64;
+    let mut out = String::new();
+    let mut copied = 0;
+    for file in file_contents(text) {
+        out += &text[copied..file.start];
+        copied = file.end - KEPT_BYTES;
+    }
+    out + &text[copied..]
 }

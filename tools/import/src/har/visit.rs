@@ -1,10 +1,12 @@
 //! A recording as a visit that many new users make at once.
 //!
 //! The steps and their correlation are those of an import. `checks` adds what tells a refusal from a success,
-//! `typed` finds the values that the user has made up, and `learning` decides by replays which must be fresh.
+//! `typed` finds the values that the user has made up among the `places` of each request, and `learning` decides by
+//! replays which must be fresh.
 
 mod checks;
 mod learning;
+mod places;
 #[cfg(test)]
 mod tests;
 mod typed;
@@ -13,7 +15,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub use self::learning::{StepFailure, VisitRefusal};
-use self::typed::TypedValue;
+use self::typed::{DoubtfulPlace, VisitValue};
 use super::{graphql, pauses_ms, translate};
 use crate::draft::{Draft, NameCounts, Step, unique_name};
 use crate::notes::{ImportError, Note, NoteKind, printable};
@@ -29,7 +31,7 @@ const MAX_LEARNING_PAUSE_MS: u64 = 2000;
 pub struct RecordedVisit {
     draft: Draft,
     steps: Vec<VisitStep>,
-    typed: Vec<TypedValue>,
+    typed: Vec<VisitValue>,
 }
 
 struct VisitStep {
@@ -46,6 +48,8 @@ pub struct VisitChanges {
     fresh: BTreeSet<usize>,
     /// Those of the steps whose sentence does not come again.
     unchecked: BTreeSet<usize>,
+    /// The places that keep their recorded text, because it is equal to a fresh value only by chance.
+    fixed: BTreeSet<DoubtfulPlace>,
 }
 
 /// The `[workload]` of a plan. Its data `recorded` must be declared if it has credentials.
@@ -74,9 +78,8 @@ impl RecordedVisit {
         let (mut draft, chains, steps) = translate(text.trim_start_matches('\u{feff}'), &options, attachment)?;
         draft.other_origins.clear();
         draft.workload.set("on_failed_check", "error");
-        let typed = typed::find(&chains, &steps);
         let mut names = NameCounts::new();
-        let mut visit = RecordedVisit { draft, steps: Vec::new(), typed };
+        let mut visit = RecordedVisit { draft, steps: Vec::new(), typed: Vec::new() };
         for (index, (mut step, pause_ms)) in steps.into_iter().zip(pauses_ms(&chains)).enumerate() {
             let Some(request) = &mut step.request else { continue };
             // Servers compare it with `Origin`, and redirect to it.
@@ -85,10 +88,14 @@ impl RecordedVisit {
             let field = request.body.texts().first().and_then(|body| graphql::first_field(body)).unwrap_or_default();
             step.name = unique_name(&format!("{} {path} {field}", request.method), &mut names);
             step.settings.0.retain(|(name, _)| name != "think");
+            visit.draft.credentials.replace_in(request);
             checks::add(&mut step, &chains[index]);
-            let sentence = checks::own_sentence(&chains, index, &visit.typed);
-            visit.steps.push(VisitStep { step, pause_ms, sentence });
+            visit.steps.push(VisitStep { step, pause_ms, sentence: None });
         }
+        visit.typed =
+            typed::find(&chains, &Vec::from_iter(visit.steps.iter().filter_map(|it| it.step.request.as_ref())));
+        let sentences = checks::own_sentences(&chains, &visit.typed);
+        visit.steps.iter_mut().zip(sentences).for_each(|(step, sentence)| step.sentence = sentence);
         Ok(visit)
     }
 
@@ -152,7 +159,7 @@ impl RecordedVisit {
             }
             steps.push(step);
         }
-        typed::make_fresh(&mut steps, changes.fresh.iter().map(|index| &self.typed[*index]));
+        typed::make_fresh(&mut steps, &self.typed, &changes.fresh, &changes.fixed);
         steps
     }
 

@@ -1,13 +1,16 @@
 //! Checks that tell a refusal from a success. Forms and GraphQL refuse with 200, or by a redirect, and quickly.
 
+use std::collections::BTreeMap;
+
 use serde_json::Value as Json;
 
-use super::typed::TypedValue;
+use super::typed::VisitValue;
 use crate::draft::Step;
 use crate::har::Chain;
-use crate::har::shape::is_id;
+use crate::html::{self, Markup};
 use crate::request::literal;
 use crate::toml::{Settings, Value};
+use crate::values::is_id;
 
 const MAX_FIELDS: usize = 3;
 const SENTENCE_BYTES: std::ops::RangeInclusive<usize> = 6..=120;
@@ -66,20 +69,26 @@ fn add_fields<'a>(json: &'a Json, pointer: &str, fields: &mut Vec<(String, &'a J
     }
 }
 
-/// The first words of the page after a write that no page has which was only read.
-pub(super) fn own_sentence(chains: &[Chain], index: usize, typed: &[TypedValue]) -> Option<String> {
-    let page = chains[index].last().filter(|page| page.is_html() && page.status < 300)?;
-    if chains[index][0].request.method == "GET" {
-        return None;
-    }
-    let read = chains.iter().filter(|chain| chain[0].request.method == "GET").filter_map(|chain| chain.last());
-    let is_plain = |text: &&str| {
-        let are_words = text.chars().all(|c| c.is_alphabetic() || " .,!?'-".contains(c));
-        are_words && SENTENCE_BYTES.contains(&text.len()) && text.ends_with(['.', '!'])
+/// For each write, the first sentence of its page that is on no page which was only read.
+pub(super) fn own_sentences(chains: &[Chain], values: &[VisitValue]) -> Vec<Option<String>> {
+    let is_read = |chain: &Chain| chain[0].request.method == "GET";
+    let read = Vec::from_iter(chains.iter().filter(|chain| is_read(chain)).filter_map(|chain| chain.last()));
+    let is_own = |text: &str| {
+        !values.iter().any(|it| text.contains(&it.typed.text)) && !read.iter().any(|page| page.content.contains(text))
     };
-    let is_own = |text: &&str| {
-        !typed.iter().any(|it| text.contains(&it.value)) && !read.clone().any(|page| page.content.contains(text))
+    // Most sentences are on many pages.
+    let mut known: BTreeMap<String, bool> = BTreeMap::new();
+    let sentence = |chain: &Chain| {
+        let page = chain.last().filter(|page| !is_read(chain) && page.is_html() && page.status < 300)?;
+        let mut sentences = html::parse(&page.content).into_iter().filter_map(plain_sentence);
+        sentences.find(|text| *known.entry(text.clone()).or_insert_with(|| is_own(text)))
     };
-    let texts = page.content.split('<').filter_map(|piece| Some(piece.split_once('>')?.1.trim()));
-    texts.filter(is_plain).find(is_own).map(String::from)
+    chains.iter().map(sentence).collect()
+}
+
+fn plain_sentence(part: Markup) -> Option<String> {
+    let Markup::Text(text) = part else { return None };
+    let text = text.trim();
+    let are_words = text.chars().all(|c| c.is_alphabetic() || " .,!?'-".contains(c));
+    (are_words && SENTENCE_BYTES.contains(&text.len()) && text.ends_with(['.', '!'])).then(|| text.into())
 }

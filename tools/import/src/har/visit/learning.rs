@@ -1,9 +1,11 @@
 //! Learns from replays which values must be fresh in each visit.
 //!
-//! Each round starts the system anew. It replays the visit twice, and then once for each guess.
+//! Each round starts the system anew. It replays the visit twice, and then once for each guess. If a replay fails at a
+//! step that may have a fresh value by chance, a further round shows whether that step needs the recorded text.
 
 use std::collections::BTreeSet;
 
+use super::typed::DoubtfulPlace;
 use super::{RecordedVisit, VisitChanges};
 
 const MAX_ROUNDS: usize = 12;
@@ -33,6 +35,19 @@ pub enum VisitRefusal {
     WorksOnce(String),
 }
 
+/// How far a replay has come. A later failure is greater.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Progress {
+    FailedAt(usize),
+    Complete,
+}
+
+impl Progress {
+    fn from_failure(failure: &Option<StepFailure>) -> Progress {
+        failure.as_ref().map_or(Progress::Complete, |it| Progress::FailedAt(it.index))
+    }
+}
+
 /// The indices of some typed values.
 type Guess = BTreeSet<usize>;
 
@@ -50,10 +65,17 @@ impl RecordedVisit {
         // The step that the last round's second replay has failed at.
         let mut refused = None;
         let mut last_reason = String::new();
+        let mut tried_places = BTreeSet::new();
         for _ in 0..MAX_ROUNDS {
             let repairs = refused.map_or(Vec::new(), |step| self.repairs(step, &known));
             let guesses = Vec::from_iter(identities.iter().chain(&repairs).map(|guess| known.with(guess)));
-            let failures = replay(&[&[known.clone(), known.clone()], &guesses[..]].concat())?;
+            let visits = [&[known.clone(), known.clone()], &guesses[..]].concat();
+            let failures = replay(&visits)?;
+            let fixed = self.places_to_fix(&visits, &failures, &mut tried_places, replay)?;
+            if !fixed.is_empty() {
+                known.fixed.extend(fixed);
+                continue;
+            }
             if let Some(StepFailure { index, reason }) = failures[0].clone() {
                 // The sentence was only our guess, and may be a random tip.
                 if self.steps[index].sentence.is_some() && known.unchecked.insert(index) {
@@ -61,15 +83,18 @@ impl RecordedVisit {
                 }
                 return Ok(Err(VisitRefusal::DoesNotReplay(reason)));
             }
-            let reached = |failure: &Option<StepFailure>| failure.as_ref().map_or(usize::MAX, |it| it.index);
+            let reached = Progress::from_failure;
             let (of_identities, of_repairs) = failures[2..].split_at(identities.len());
             let accepted = self.decide(&mut identities, of_identities.iter().map(reached));
-            let repair = repairs.iter().zip(of_repairs).find(|(_, failure)| Some(reached(failure)) > refused);
+            let repair = repairs
+                .iter()
+                .zip(of_repairs)
+                .find(|(_, failure)| Some(reached(failure)) > refused.map(Progress::FailedAt));
             let learnt = Vec::from_iter(accepted.into_iter().chain(repair.map(|(it, end)| (it.clone(), reached(end)))));
             known = learnt.iter().fold(known, |known, (guess, _)| known.with(guess));
             match (&learnt[..], failures[1].clone()) {
                 // That replay came after two others.
-                ([(_, usize::MAX)], _) if identities.is_empty() => return Ok(Ok(known)),
+                ([(_, Progress::Complete)], _) if identities.is_empty() => return Ok(Ok(known)),
                 ([], None) => return Ok(Ok(known)),
                 ([], Some(failure))
                     if refused == Some(failure.index) || self.repairs(failure.index, &known).is_empty() =>
@@ -83,6 +108,38 @@ impl RecordedVisit {
         Ok(Err(VisitRefusal::WorksOnce(last_reason)))
     }
 
+    /// Repeats the replays that have failed at a doubtful place, with the recorded text there. Returns the places for
+    /// which that has helped.
+    fn places_to_fix<E>(
+        &self,
+        visits: &[VisitChanges],
+        failures: &[Option<StepFailure>],
+        tried: &mut BTreeSet<DoubtfulPlace>,
+        replay: &mut impl FnMut(&[VisitChanges]) -> Result<Vec<Option<StepFailure>>, E>,
+    ) -> Result<Vec<DoubtfulPlace>, E> {
+        // As in the round that has failed, each replay comes after another.
+        let mut repeats = vec![visits[0].clone()];
+        let mut suspects = Vec::new();
+        for (visit, failure) in visits.iter().zip(failures) {
+            let Some(StepFailure { index: step, .. }) = *failure else { continue };
+            let of_value = |&value: &usize| self.typed[value].doubtful_places(step).map(move |it| (value, it.clone()));
+            let places = Vec::from_iter(visit.fresh.iter().flat_map(of_value).filter(|it| tried.insert(it.clone())));
+            if !places.is_empty() {
+                let mut repeat = visit.clone();
+                repeat.fixed.extend(places.iter().cloned());
+                repeats.push(repeat);
+                suspects.push((step, places));
+            }
+        }
+        if suspects.is_empty() {
+            return Ok(Vec::new());
+        }
+        let outcomes = suspects.into_iter().zip(replay(&repeats)?.into_iter().skip(1));
+        let helped =
+            outcomes.filter(|((step, _), failure)| Progress::from_failure(failure) > Progress::FailedAt(*step));
+        Ok(helped.flat_map(|((_, places), _)| places).collect())
+    }
+
     /// For each step, the accounts and random ids that it is the first to send.
     fn identities(&self) -> Vec<Guess> {
         let identities = Vec::from_iter((0..self.typed.len()).filter(|index| self.typed[*index].is_identity));
@@ -92,10 +149,12 @@ impl RecordedVisit {
 
     /// Takes out the guesses whose replays have decided, and returns those that work, each with the step that it
     /// has reached. A fresh name fails at the login of an account that was there before.
-    fn decide(&self, guesses: &mut Vec<Guess>, reached: impl Iterator<Item = usize>) -> Vec<(Guess, usize)> {
+    fn decide(&self, guesses: &mut Vec<Guess>, reached: impl Iterator<Item = Progress>) -> Vec<(Guess, Progress)> {
         let mut accepted = Vec::new();
         for (guess, reached) in std::mem::take(guesses).into_iter().zip(reached) {
-            let steps = BTreeSet::from_iter(guess.iter().flat_map(|index| &self.typed[*index].steps).copied());
+            let steps = BTreeSet::from_iter(
+                guess.iter().flat_map(|index| &self.typed[*index].steps).copied().map(Progress::FailedAt),
+            );
             if steps.last() < Some(&reached) {
                 accepted.push((guess, reached));
             } else if !steps.contains(&reached) {
@@ -120,6 +179,6 @@ impl RecordedVisit {
 
 impl VisitChanges {
     fn with(&self, guess: &Guess) -> VisitChanges {
-        VisitChanges { fresh: &self.fresh | guess, unchecked: self.unchecked.clone() }
+        VisitChanges { fresh: &self.fresh | guess, ..self.clone() }
     }
 }

@@ -1,0 +1,210 @@
+//! The application as its own model: a state is legal if the same operations leave it in turn.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::Time;
+use runner::calls::CallRecord;
+use serde::{Deserialize, Serialize};
+
+use super::answers::ApiResponse;
+use super::outgoing::OutgoingCall;
+use super::state::{ApiState, FieldId, STATUS, TAG};
+use super::view::ViewKind;
+use crate::engine::file::ApiFile;
+
+/// The objects of one trial.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SetId(pub u64);
+
+/// The indices of operations. Those that were refused may be left out.
+pub(crate) type Order = Vec<usize>;
+
+/// The orders of a single request.
+pub(crate) const NEVER: &[usize] = &[];
+pub(crate) const ONCE: &[usize] = &[0];
+pub(crate) const TWICE: &[usize] = &[0, 0];
+
+/// Some requests that were sent from one state, with their outcome.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Execution {
+    #[serde(skip)]
+    pub set: SetId,
+    /// Empty if they were sent at once, or one of them with a fault.
+    pub order: Order,
+    /// The wait between two requests of that order.
+    #[serde(skip)]
+    pub pause: Duration,
+    /// By the index of the operation.
+    pub responses: Vec<ApiResponse>,
+    pub state: ApiState,
+    /// The fault that has hit one of their calls, in words.
+    pub fault: Option<String>,
+    /// Whether that was a call of a poller or a worker.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_worker_fault: bool,
+    /// The response when the operation was last sent again.
+    pub retry: Option<ApiResponse>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub outgoing: Vec<OutgoingCall>,
+    /// All calls between the services meanwhile; `None` where they are not seen.
+    #[serde(skip)]
+    pub calls: Option<Arc<Vec<CallRecord>>>,
+    /// The shapes of the lines that its users have seen, if those were read.
+    #[serde(skip)]
+    pub messages: Option<BTreeSet<String>>,
+    #[serde(skip)]
+    pub pages: Option<ShownPages>,
+}
+
+/// The recorded pages after an execution whose state is its rows.
+#[derive(Clone, Default)]
+pub(crate) struct ShownPages {
+    pub state: ApiState,
+    /// The fields that have changed when they were read again.
+    pub unstable: Vec<String>,
+}
+
+impl Execution {
+    /// One that has sent none of its requests yet.
+    pub fn new(set: SetId, requests: usize) -> Execution {
+        Execution { set, responses: vec![ApiResponse::default(); requests], ..Execution::default() }
+    }
+
+    /// Adds the response to the next request of a serial run.
+    pub fn add_turn(&mut self, index: usize, response: ApiResponse) {
+        if self.order.contains(&index) {
+            self.retry = Some(response);
+        } else {
+            self.responses[index] = response;
+        }
+        self.order.push(index);
+    }
+
+    pub fn add_calls(&mut self, calls: Option<Vec<CallRecord>>) {
+        let Some(calls) = calls else { return };
+        self.outgoing.extend(calls.iter().filter_map(OutgoingCall::from_record));
+        Arc::make_mut(self.calls.get_or_insert_default()).extend(calls);
+    }
+
+    pub fn calls(&self) -> &[CallRecord] {
+        self.calls.as_deref().map_or(&[], Vec::as_slice)
+    }
+
+    /// From its first request to its last response, without any retry.
+    pub fn duration(&self) -> Duration {
+        let start = self.responses.iter().map(|it| it.sent).min().unwrap_or(Time::ZERO);
+        self.responses.iter().map(|it| (it.sent + it.took).since(start)).max().unwrap_or_default()
+    }
+
+    /// The same with its pages as its state.
+    pub fn with_pages_as_state(&self) -> Execution {
+        Execution { state: self.pages.clone().unwrap_or_default().state, pages: None, retry: None, ..self.clone() }
+    }
+}
+
+/// The serial runs so far.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct SerialModel {
+    pub runs: Vec<Execution>,
+    pub masks: BTreeSet<String>,
+}
+
+impl SerialModel {
+    /// A model with the masks of the API file, and further ones.
+    pub fn new(api: &ApiFile, masks: &BTreeSet<String>) -> SerialModel {
+        let mut model = SerialModel::with_masks(masks);
+        for resource in &api.resources {
+            for field in &resource.masks {
+                let views = ViewKind::OF_OBJECTS.map(|kind| kind.of(&resource.name));
+                model.masks.extend(views.map(|view| FieldId::new(&view, field).name()));
+                // A mask may also name its view.
+                model.masks.insert(field.clone());
+            }
+        }
+        model
+    }
+
+    /// A model without runs.
+    pub fn with_masks(masks: &BTreeSet<String>) -> SerialModel {
+        SerialModel { runs: Vec::new(), masks: masks.clone() }
+    }
+
+    pub fn with_only(&self, orders: &[Order]) -> SerialModel {
+        let runs = self.runs.iter().filter(|run| orders.contains(&run.order)).cloned().collect();
+        SerialModel { runs, masks: self.masks.clone() }
+    }
+
+    pub fn runs_of<'a>(&'a self, order: &'a [usize]) -> impl Iterator<Item = &'a Execution> {
+        self.runs.iter().filter(move |run| run.order == order)
+    }
+
+    /// The first run of each order.
+    pub fn one_of_each_order(&self) -> impl Iterator<Item = &Execution> {
+        let mut orders = BTreeSet::new();
+        self.runs.iter().filter(move |run| orders.insert(&run.order))
+    }
+
+    /// What differs between two equal runs is masked. What a pause changes is another legal state, and no noise.
+    pub fn add(&mut self, run: Execution) {
+        for earlier in self.runs.iter().filter(|earlier| earlier.order == run.order && earlier.pause == run.pause) {
+            self.masks.extend(earlier.state.unstable_fields(&run.state));
+        }
+        self.runs.push(run);
+    }
+
+    /// Whether a serial run has changed the field at once. The model needs a run of no operation.
+    pub fn has_effect_on(&self, field: &FieldId) -> bool {
+        let is_changed = |fresh: &Execution, run: &Execution| {
+            let is_part = |id: &FieldId| field.rows.as_ref().is_some_and(|(_, columns)| columns.contains(&id.field));
+            let changes = run.state.differences(&fresh.state, &self.masks);
+            changes.iter().any(|id| id == field || (id.view == field.view && is_part(id)))
+        };
+        let mut untouched = self.runs.iter().filter(|run| run.order.is_empty());
+        untouched.any(|fresh| self.runs.iter().any(|run| is_changed(fresh, run)))
+    }
+
+    /// Whether a field tells what has become of an operation that `changes` these fields. Others may
+    /// depend on when an object was created: the first one may be the default, and a background job may
+    /// have seen only the older ones.
+    pub fn shows_effect(&self, changes: &[String], field: &FieldId, state: &ApiState) -> bool {
+        let is_ours = self.states().take(1).chain([state]).any(|state| state.show(field).contains(TAG));
+        let is_effect = changes.contains(&field.name()) || self.has_effect_on(field);
+        field.field == STATUS || is_ours || is_effect
+    }
+
+    pub fn states(&self) -> impl Iterator<Item = &ApiState> {
+        self.runs.iter().map(|run| &run.state)
+    }
+
+    /// The responses that these operations got in turn.
+    pub fn responses(&self, operations: &[usize]) -> Vec<&ApiResponse> {
+        let sent = self.runs.iter().flat_map(|run| run.order.iter().map(move |index| (*index, run)));
+        sent.filter(|(index, _)| operations.contains(index)).map(|(index, run)| &run.responses[index]).collect()
+    }
+
+    /// Those that an operation got when it was sent first.
+    pub fn first_responses(&self, index: usize) -> Vec<&ApiResponse> {
+        self.runs.iter().filter(|run| run.order.first() == Some(&index)).map(|run| &run.responses[index]).collect()
+    }
+
+    /// How a state differs from the closest of these orders. Empty if it is legal.
+    pub fn differences(&self, state: &ApiState, orders: &[Order]) -> Vec<FieldId> {
+        self.relevant_differences(state, orders, &|_| true)
+    }
+
+    pub fn relevant_differences(
+        &self,
+        state: &ApiState,
+        orders: &[Order],
+        is_relevant: &dyn Fn(&FieldId) -> bool,
+    ) -> Vec<FieldId> {
+        let from = |run: &Execution| {
+            Vec::from_iter(state.differences(&run.state, &self.masks).into_iter().filter(is_relevant))
+        };
+        self.runs.iter().filter(|run| orders.contains(&run.order)).map(from).min_by_key(Vec::len).unwrap_or_default()
+    }
+}

@@ -1,0 +1,213 @@
+//! The calls that a request makes between the services, and a fault at one of them.
+
+use std::fmt;
+use std::time::Duration;
+
+use calls::{CallKind, CallProtocol, TlsContent};
+use runner::calls::CallRecord;
+use serde_json::{Value, json};
+
+use super::LINGER;
+use crate::engine::judging::model::Execution;
+use crate::engine::judging::state::TAG;
+
+/// A fault ends by itself if the load ends before its request.
+const MAX_FAULT_LENGTH: &str = "1m";
+const TIME_TO_RESTART: &str = "100ms";
+
+/// One call of a request, by which the same call of the next such request is found.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub(crate) struct RequestCall {
+    pub from: String,
+    pub to: String,
+    pub kind: CallKind,
+    /// Without the tag of its set. `None` for a turn, whose name depends on the age of its connection.
+    pub name: Option<String>,
+    /// Its number among the request's calls with this link and name, from 1.
+    pub nth: usize,
+    /// Its number among those of them that have a reply; `None` if it has none.
+    nth_reply: Option<usize>,
+    tls: Option<TlsContent>,
+    /// Whether a poller or a worker makes it, after the response.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_of_worker: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum CallEffect {
+    LostReply,
+    Reset,
+    KillCaller,
+    Delay(Duration),
+    /// A delay at SQLite, to which no call leads. The thread is held.
+    Hold(Duration),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct AimedFault {
+    pub call: RequestCall,
+    pub effect: CallEffect,
+}
+
+/// Splits the calls of a request that writes into those that may commit, the likeliest first, and the rest.
+///
+/// No text shows that a view or a rule writes. So every `COMMIT` counts, and if nothing else does, each read.
+pub(super) fn split_commits(calls: Vec<RequestCall>) -> (Vec<RequestCall>, Vec<RequestCall>) {
+    let (mut commits, mut others): (Vec<_>, Vec<_>) = calls.into_iter().partition(RequestCall::may_commit);
+    commits.extend(others.extract_if(.., |call| call.is_plain_commit()));
+    others.retain(|call| matches!(call.kind, CallKind::Read | CallKind::TransactionWrite));
+    if commits.is_empty() { (others, Vec::new()) } else { (commits, others) }
+}
+
+impl CallEffect {
+    fn is_at_reply(self) -> bool {
+        matches!(self, CallEffect::LostReply | CallEffect::KillCaller)
+    }
+
+    /// The kind of fault, as in plans.
+    pub fn kind(self) -> &'static str {
+        match self {
+            CallEffect::LostReply => "lost-reply",
+            CallEffect::Reset => "reset",
+            CallEffect::KillCaller => "kill",
+            CallEffect::Delay(_) => "delay",
+            CallEffect::Hold(_) => "hold",
+        }
+    }
+}
+
+impl RequestCall {
+    /// The calls from the start of a request until `linger` after its response.
+    pub fn of_request(execution: &Execution, index: usize, linger: Duration) -> Vec<RequestCall> {
+        let response = &execution.responses[index];
+        let span = response.sent..=response.sent + response.took + linger;
+        let mut all: Vec<RequestCall> = Vec::new();
+        for record in execution.calls().iter().filter(|call| span.contains(&call.sent)) {
+            let name = (record.protocol != CallProtocol::Turns).then(|| record.name.clone());
+            let earlier = all.iter().filter(|it| it.from == record.from && it.to == record.to && it.name == name);
+            let nth = earlier.clone().count() + 1;
+            let nth_reply = record.reply.is_some().then(|| earlier.filter(|it| it.nth_reply.is_some()).count() + 1);
+            let CallRecord { from, to, kind, tls, .. } = record.clone();
+            let is_of_worker = record.sent > response.sent + response.took + LINGER;
+            all.push(RequestCall { from, to, kind, name, nth, nth_reply, tls, is_of_worker });
+        }
+        all
+    }
+
+    /// The nth transaction of a node's SQLite that writes, or with `None` each transaction.
+    pub fn to_sqlite(node: &str, nth: Option<usize>) -> RequestCall {
+        RequestCall {
+            from: node.into(),
+            to: node.into(),
+            kind: if nth.is_some() { CallKind::Commit } else { CallKind::Unknown },
+            name: None,
+            nth: nth.unwrap_or(1),
+            nth_reply: None,
+            tls: None,
+            is_of_worker: false,
+        }
+    }
+
+    /// Whether it may change something for good.
+    pub fn may_commit(&self) -> bool {
+        matches!(self.kind, CallKind::Commit | CallKind::Write | CallKind::Unknown)
+    }
+
+    pub fn may_write(&self) -> bool {
+        self.may_commit() || self.kind == CallKind::TransactionWrite
+    }
+
+    /// A message without a reply can only be reset or delayed.
+    pub fn can_meet(&self, effect: CallEffect) -> bool {
+        self.nth_reply.is_some() || !effect.is_at_reply()
+    }
+
+    /// The commit of a transaction in which no statement looks like a write.
+    fn is_plain_commit(&self) -> bool {
+        self.name.as_ref().is_some_and(|name| name.split("; ").any(|statement| statement == "COMMIT"))
+    }
+}
+
+/// Replies do not count, since a server's heartbeat may look like one.
+impl PartialEq for RequestCall {
+    fn eq(&self, other: &Self) -> bool {
+        let is_on_same_link = self.from == other.from && self.to == other.to;
+        is_on_same_link && self.kind == other.kind && self.name == other.name && self.nth == other.nth
+    }
+}
+
+impl AimedFault {
+    /// The service whose failure this is.
+    pub fn target(&self) -> &str {
+        if self.effect == CallEffect::KillCaller { &self.call.from } else { &self.call.to }
+    }
+
+    /// As in `[[faults.at]]`.
+    pub fn settings(&self, tag: &str) -> Value {
+        let RequestCall { from, to, name, nth, nth_reply, .. } = &self.call;
+        let kind = self.effect.kind();
+        if let CallEffect::Hold(span) = self.effect {
+            return self.settings_of_hold(span);
+        }
+        let mut settings = if self.effect == CallEffect::KillCaller {
+            json!({ "kind": kind, "after": "call", "node": from, "to": to, "lasts": TIME_TO_RESTART })
+        } else {
+            json!({ "kind": kind, "from": from, "target": to, "limit": 1, "lasts": MAX_FAULT_LENGTH })
+        };
+        if let CallEffect::Delay(delay) = self.effect {
+            settings["delay"] = format!("{}ms", delay.as_millis()).into();
+        }
+        match name {
+            Some(name) => settings["call"] = name.replace(TAG, tag).into(),
+            None => settings["matching"] = "^turn ".into(),
+        }
+        // A fault at a reply counts only the calls that get one.
+        settings["nth"] = nth_reply.filter(|_| self.effect.is_at_reply()).unwrap_or(*nth).into();
+        settings["optional"] = true.into();
+        settings
+    }
+
+    fn settings_of_hold(&self, span: Duration) -> Value {
+        /// The holds after each transaction must not add up to the client's timeout.
+        const MAX_TOTAL: &str = "6s";
+        let RequestCall { from, kind, nth, .. } = &self.call;
+        let mut settings = json!({
+            "kind": "hold", "target": from, "span": format!("{}ms", span.as_millis()), "share": "100%",
+            "functions": ["sqlite:end"], "total": MAX_TOTAL, "lasts": MAX_FAULT_LENGTH, "optional": true,
+        });
+        if *kind == CallKind::Commit {
+            settings["functions"] = json!(["sqlite:write"]);
+            settings["skip"] = nth.saturating_sub(1).into();
+            settings["limit"] = (*nth).into();
+        }
+        settings
+    }
+}
+
+impl fmt::Display for RequestCall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (&self.name, self.nth) {
+            (Some(name), 1) => write!(f, "`{name}`")?,
+            (Some(name), nth) => write!(f, "`{name}` number {nth}")?,
+            (None, nth) => write!(f, "turn {nth} of the request")?,
+        }
+        write!(f, " from {}{} to {}", if self.is_of_worker { "a worker in " } else { "" }, self.from, self.to)?;
+        self.tls.iter().try_for_each(|tls| write!(f, " ({})", tls.hint()))
+    }
+}
+
+impl fmt::Display for AimedFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let call = &self.call;
+        match self.effect {
+            CallEffect::LostReply => write!(f, "a lost reply to {call}"),
+            CallEffect::Reset => write!(f, "a reset before {call}"),
+            CallEffect::KillCaller => write!(f, "a kill of {} after {call}", call.from),
+            CallEffect::Delay(_) => write!(f, "a delay of {call}"),
+            CallEffect::Hold(_) if call.kind == CallKind::Commit => {
+                write!(f, "a delay of commit number {} to the SQLite of {}", call.nth, call.from)
+            }
+            CallEffect::Hold(_) => write!(f, "a delay after each transaction in the SQLite of {}", call.from),
+        }
+    }
+}
