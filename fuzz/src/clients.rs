@@ -251,10 +251,11 @@ pub fn with_plan(text: &str, use_plan: impl FnOnce(&RunPlan, &[Invocation])) {
     }
     let read = || {
         let mut plan = valid_plan(text);
-        let mut invocations: Vec<_> = (0..32).map(|index| plan.generator.invocation(index, index as u32 % 8)).collect();
+        let mut invocations: Vec<_> =
+            (0..32).map(|index| plan.load.generator.invocation(index, index as u32 % 8)).collect();
         invocations.sort_by_key(|invocation| invocation.request.function.to_string());
         invocations.dedup_by_key(|invocation| (invocation.request.function, invocation.body.items().len()));
-        invocations.extend(plan.generator.last().into_iter().take(1));
+        invocations.extend(plan.load.generator.final_reads().into_iter().take(1));
         (plan, invocations)
     };
     PLANS.with_borrow_mut(|plans| {

@@ -131,7 +131,7 @@ fn render(mut plan: RunPlan) {
     if matches!(plan.system.info().launch, Launch::Processes { .. }) {
         plan.system.deployment.start_command(NodeId(0), &site);
     }
-    let invocation = plan.generator.invocation(0, 0);
+    let invocation = plan.load.generator.invocation(0, 0);
     plan.system.client(0, &site).ask(Time::ZERO, Token(1), &invocation, proto::Target::Leader, &mut Effects::default());
 }
 

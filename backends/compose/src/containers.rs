@@ -121,10 +121,11 @@ impl<'a> ComposeNodes<'a> {
         let services: Vec<_> = system.selection.nodes.iter().map(|node| services_of(node, system, project)).collect();
         let tracked = Mutex::new(services.iter().map(|_| TrackedNode::default()).collect());
         let site = Site { layout, folder: folder.path().to_path_buf(), prefix, seed: plan.seed };
-        let has_dns_faults = plan.faults.iter().any(|it| it.spec.kind.name == fault::DNS.name);
-        let has_link_faults = plan.faults.iter().any(|it| it.spec.kind.needs.contains(&Requirement::LinkRules));
+        let has_dns_faults = plan.schedule.faults.iter().any(|it| it.spec.kind.name == fault::DNS.name);
+        let has_link_faults =
+            plan.schedule.faults.iter().any(|it| it.spec.kind.needs.contains(&Requirement::LinkRules));
         let resets_on_heal = |it: &Injection| it.link_faults(services.len()).messages.reset_on_heal;
-        let needs_helper = plan.faults.iter().any(|it| it.spec.flows().is_some() || resets_on_heal(it));
+        let needs_helper = plan.schedule.faults.iter().any(|it| it.spec.flows().is_some() || resets_on_heal(it));
         let gateways = networks.gateways.iter().map(|address| IpAddr::V4(*address)).collect();
         notes.extend(crate::rewrite::external_notes(project));
         notes.extend(crate::restarts::note(system, project));

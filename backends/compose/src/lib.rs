@@ -94,7 +94,7 @@ impl Backend for ComposeBackend {
         let no_filter = std::cell::LazyCell::new(|| filter::unavailable(&tools));
         let left_out =
             leave_out(plan, &|injection, plan| unsupported(injection, &plan.system, project, &|| no_filter.clone()))?;
-        upgrades::pull_images(plan, &docker)?;
+        upgrades::pull_images(&plan.schedule, &docker)?;
         let (nodes, notes) = ComposeNodes::prepare(system, project, &tools, &guard, plan, journal.folder())?;
         journal.started(plan, BACKEND.name, &notes)?;
         journal.left_out(left_out)?;

@@ -7,7 +7,7 @@ use base::NodeId;
 use base::thread::lock;
 use compose_system::ComposeProject;
 use fault::Injection;
-use runner::{POLL_INTERVAL, RunPlan, Unsupported};
+use runner::{POLL_INTERVAL, PlannedSchedule, Unsupported};
 use sut::{Deployment as _, RunError};
 use testbed::DockerProject;
 
@@ -30,8 +30,8 @@ pub(crate) fn unsupported(injection: &Injection, project: &ComposeProject) -> Op
 }
 
 /// Pulls the images that the engine lacks, so that no service is down during a download.
-pub(crate) fn pull_images(plan: &RunPlan, docker: &DockerProject) -> Result<(), RunError> {
-    for image in plan.faults.iter().filter_map(|fault| fault.spec.effect.rolling_restart()?.image.clone()) {
+pub(crate) fn pull_images(schedule: &PlannedSchedule, docker: &DockerProject) -> Result<(), RunError> {
+    for image in schedule.faults.iter().filter_map(|fault| fault.spec.effect.rolling_restart()?.image.clone()) {
         let found =
             docker.run(["image", "inspect", "--", &image]).or_else(|_| docker.run(["pull", "--quiet", "--", &image]));
         found

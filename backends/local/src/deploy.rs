@@ -98,7 +98,7 @@ impl DeployedSystem {
 
     /// A system that runs already. It has no testbed, so only commands of the plan can break it.
     fn attach(plan: &mut RunPlan, site: Site, tag: RunTag) -> Result<DeployedSystem, RunError> {
-        if plan.regions.is_some() {
+        if plan.schedule.regions.is_some() {
             let text = "a system that runs already cannot be placed in regions; take `[regions]` out";
             return Err(RunError::Unavailable(text.into()));
         }
@@ -194,13 +194,13 @@ impl PreparedTestbed {
         ports: &[PortSpec],
     ) -> Result<PreparedTestbed, RunError> {
         let namespaces =
-            || PreparedTestbed::with(Namespaces::new(guard)?.in_regions(plan.regions.clone()), plan, ports);
+            || PreparedTestbed::with(Namespaces::new(guard)?.in_regions(plan.schedule.regions.clone()), plan, ports);
         let loopback = || {
             let relay = relays.then_some(Framing::Frames);
             Loopback::new(guard, LoopbackOptions { seed: plan.seed.derive("links"), relay })
         };
         match network {
-            _ if plan.regions.is_some() => namespaces().map_err(|error| {
+            _ if plan.schedule.regions.is_some() => namespaces().map_err(|error| {
                 RunError::Unavailable(format!("`[regions]` needs network namespaces or virtual time: {error}"))
             }),
             Network::Loopback => Ok(PreparedTestbed::with(loopback()?, plan, ports)?),

@@ -60,7 +60,7 @@ impl PlanAgents {
         nodes: &dyn LocalNodes,
         folder: &Folder,
     ) -> Result<Option<PlanAgents>, RunError> {
-        let Some(settings) = plan.agents.clone() else { return Ok(None) };
+        let Some(settings) = plan.load.agents.clone() else { return Ok(None) };
         let is_loopback = plan.system.servers(nodes.site()).endpoints.iter().any(|it| it.ip().is_loopback());
         let remote = settings.agents.iter().find(|agent| !agent.is_local());
         if let Some(agent) = remote.filter(|_| is_loopback || nodes.load_namespace().is_separate()) {
@@ -75,7 +75,7 @@ impl PlanAgents {
             settings,
             plan: PortablePlan::from_plan(plan),
             effective: plan.settings.clone(),
-            threads: plan.client.threads,
+            threads: plan.load.client.threads,
             folder: folder.clone(),
             recorders: Vec::new(),
             team: None,
@@ -141,7 +141,7 @@ fn build_load(
     *secret_files = files::unpack(&files, &job.files)?;
     let mut plan = registry.read_portable_plan(&portable)?;
     if let Some(missing) = plan.system.programs().missing_dependencies().first() {
-        return Err(RunError::Unavailable(format!("{} is missing; {}", missing.what, missing.way_out)));
+        return Err(RunError::Unavailable(format!("{} is missing; {}", missing.what, missing.hint)));
     }
     let nodes = nodes.into_iter().zip(0..).map(|((ip, ports), node)| NodeAddress { node: NodeId(node), ip, ports });
     let site =
@@ -162,13 +162,13 @@ fn build_load(
     }
     options.endpoints.extend(runner::further_endpoints(&plan.system)?);
     let tls = runner::tls::handshake_as_driver(&plan.system, &site, &options.endpoints)?;
-    plan.generator.keep_rows(shard.first as usize, shard.of as usize);
-    let mut load = AgentLoad::new(options, plan.generator, plan.profile, tls);
+    plan.load.generator.keep_rows(shard.first as usize, shard.of as usize);
+    let mut load = AgentLoad::new(options, plan.load.generator, plan.load.profile, tls);
     // The controller reads the logs of a local agent's clients itself.
     if site.folder.ends_with(files::RUN_FOLDER) {
         load.error_details = Box::new(move || runner::folder::describe_client_log(&site.folder).unwrap_or_default());
     }
-    (load.shape, load.unix_sockets) = (plan.shape, plan.system.deployment.unix_sockets());
+    (load.shape, load.unix_sockets) = (plan.load.shape, plan.system.deployment.unix_sockets());
     Ok(load)
 }
 

@@ -99,11 +99,12 @@ pub fn run_nodes(
     let agents = PlanAgents::from_plan(plan, deployed, journal.folder())?;
     let scheduler = FaultScheduler::from_plan(plan);
     let online_checker = plan.online_checker();
-    let threads = if agents.is_some() { 1 } else { plan.client.threads as u16 };
-    let RunPlan { check, initial, .. } = *plan;
-    let has_faults = !plan.faults.is_empty() || plan.may_request_faults();
+    let threads = if agents.is_some() { 1 } else { plan.load.client.threads as u16 };
+    let check = plan.checks.online;
+    let initial = plan.load.initial;
+    let has_faults = !plan.schedule.faults.is_empty() || plan.may_request_faults();
     let records_activity = plan.is_diagnosed() && !deployed.is_attached() && deployed.as_tapped_network().is_some();
-    let foreground = plan.foreground.clone();
+    let foreground = plan.execution.foreground.clone();
     let (phases, system) = PhaseRunner::new(plan);
     let leaders = LeaderTracker::default();
     let shared = LocalRun {

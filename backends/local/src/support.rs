@@ -38,7 +38,7 @@ pub(crate) fn unsupported(
             "`relays = false` lets nodes dial each other directly",
             "take `relays = false` out of the plan",
         ),
-        false => Unsupported::new(&lack.why, &lack.way_out),
+        false => Unsupported::new(&lack.why, &lack.hint),
     })
 }
 

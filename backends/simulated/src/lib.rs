@@ -92,7 +92,7 @@ impl SimulatedBackend {
             seed: plan.seed.derive("world"),
             network: Network { latency: range(self.latency), loss: self.loss, fifo: true, ..Network::reliable() },
             disk: Disk { sync: range(self.sync), unsynced: CrashRetention::Any },
-            operation_timeout: plan.client.timeout,
+            operation_timeout: plan.load.client.timeout,
             stop_at_violation: false,
             transcript: if plan.system.info().reviews_logs { Transcript::Story } else { Transcript::Off },
             ..sim::Options::default()
@@ -118,14 +118,16 @@ impl SimulatedBackend {
 pub fn world(settings: &SimulatedBackend, plan: &RunPlan) -> Result<World, RunError> {
     let refuse =
         |what: String, hint: &str| Err(RunError::Unavailable(format!("testbed `{NAME}` cannot do {what}; {hint}")));
-    let kinds = || plan.faults.iter().map(|injection| injection.spec.kind);
+    let kinds = || plan.schedule.faults.iter().map(|injection| injection.spec.kind);
     if let Some(kind) = kinds().find(|kind| kind.needs.iter().any(|need| !SUPPORTED.contains(need))) {
         return refuse(format!("`{}`", kind.name), "take the fault out, or choose another testbed");
     }
-    if let Some(injection) = plan.faults.iter().find(|injection| injection.spec.effect.damages_file().is_some()) {
+    if let Some(injection) =
+        plan.schedule.faults.iter().find(|injection| injection.spec.effect.damages_file().is_some())
+    {
         return refuse(format!("`{}`: its nodes have no files", injection.spec.kind.name), "choose `virtual`");
     }
-    if plan.check.stop {
+    if plan.checks.online.stop {
         return refuse("`check.stop`: it checks when the load is over, which is soon".into(), "take it out");
     }
     let factory = plan.system.deployment.state_machines().and_then(|any| any.downcast_ref::<sim::WorldFactory>());
@@ -166,7 +168,7 @@ impl Backend for SimulatedBackend {
         let clock = ClockDomain { name: NAME.into(), ..ClockDomain::default() };
         let recorder = Recorder::for_virtual_time(&journal.folder().file("history"), 0, &clock)?;
         let processes =
-            (0..plan.client.processes).map(|_| SimulatedProcess { client: world.add_client(), turn: 0 }).collect();
+            (0..plan.load.client.processes).map(|_| SimulatedProcess { client: world.add_client(), turn: 0 }).collect();
         let mut run = SimulatedRun {
             nodes: SimulatedCluster::new(world, plan.system.nodes()),
             scheduler: FaultScheduler::from_plan(plan),
@@ -174,7 +176,7 @@ impl Backend for SimulatedBackend {
             stop,
             recorder,
             recording: true,
-            client: plan.client,
+            client: plan.load.client,
             seed: plan.seed,
             processes,
             pending: BTreeMap::new(),

@@ -231,7 +231,7 @@ impl SimulatedRun<'_, '_> {
     }
 
     fn record_never_sent(&mut self, index: u64, due: Time, stage: &mut StageState<'_>) {
-        let request = stage.request(index);
+        let request = stage.unsent_request(index);
         // No process sent it, so the record gets an id that no process has.
         let (process, node, sent) = (ProcessId(u32::MAX), NodeId(0), self.nodes.now());
         self.recorder.never_sent(&Claim { process, node, request, due, sent, phase: stage.phase });
@@ -245,7 +245,7 @@ impl SimulatedRun<'_, '_> {
             return;
         };
         let (completion, now) = (operation.completion, self.nodes.now());
-        let answer = self.nodes.world.answer(token).unwrap_or_else(|| completion.into());
+        let mut answer = self.nodes.world.answer(token).unwrap_or_else(|| completion.into());
         if let Some(slot) = pending.slot {
             self.recorder.set_node(slot, operation.node);
             self.recorder.complete_with(slot, now, &answer);
@@ -263,7 +263,7 @@ impl SimulatedRun<'_, '_> {
             stage.answers[index as usize] = Some(answer.clone());
         }
         if let (Some(generator), Some(invocation)) = (&mut stage.generator, &pending.invocation) {
-            generator.heard(pending.process, invocation, &answer);
+            generator.on_complete(pending.process, invocation, &mut answer, None);
         }
         source.freed(pending.process, now);
     }
@@ -306,8 +306,8 @@ impl SimulatedRun<'_, '_> {
 }
 
 impl StageState<'_> {
-    fn request(&mut self, index: u64) -> Request {
-        self.generator.as_mut().expect("a load has a generator").request(index)
+    fn unsent_request(&mut self, index: u64) -> Request {
+        self.generator.as_mut().expect("a load has a generator").unsent_request(index)
     }
 
     fn invocation(&mut self, index: u64, process: u32) -> Invocation {

@@ -61,7 +61,7 @@ pub(crate) fn prepare(
 ) -> Result<PreparedHosts, RunError> {
     let files = Arc::new(find_files(settings, plan)?);
     let reached = connect(settings, plan.system.nodes(), folder, stop)?;
-    let has_link_faults = plan.faults.iter().any(|it| it.spec.kind.needs.contains(&Requirement::LinkRules));
+    let has_link_faults = plan.schedule.faults.iter().any(|it| it.spec.kind.needs.contains(&Requirement::LinkRules));
     let peers = reached.iter().map(|host| host.address).collect();
     let needs = PlanNeeds { settings: &plan.settings, files: &files, peers, has_link_faults };
     let checks = all_or_errors(in_parallel(&reached, |host| check(host, &needs, stop)));

@@ -69,7 +69,7 @@ pub(crate) fn unsupported(injection: &Injection, plan: &RunPlan, hosts: &[HostCh
 
 /// The rules that the plan's faults put on links.
 pub(crate) fn link_rules(plan: &RunPlan) -> Vec<LinkRule> {
-    let actions = plan.faults.iter().flat_map(|injection| actions(injection, plan));
+    let actions = plan.schedule.faults.iter().flat_map(|injection| actions(injection, plan));
     actions.filter_map(|action| if let FaultAction::Link { rule, .. } = action { Some(rule) } else { None }).collect()
 }
 

@@ -100,7 +100,7 @@ impl ProjectImages {
         cache.stop_when(move || flag.is_set());
         let images = engine::load_images(project, &system.image_archives, &cache, stop, emit)?;
         let mut of_upgrades = BTreeMap::new();
-        for name in plan.faults.iter().filter_map(upgrades::new_image) {
+        for name in plan.schedule.faults.iter().filter_map(upgrades::new_image) {
             let image = engine::load_upgrade(project, &name, &system.image_archives, &cache, stop, emit)?;
             of_upgrades.insert(name, image);
         }

@@ -73,7 +73,7 @@ impl EarlyEnd {
             settle: plan.phases.settle,
             failover,
             has_moves: !plan.settings.document().root().section("faults").tables("moves").is_empty(),
-            is_load_uniform: plan.has_steady_load() && plan.generator.steps().is_empty(),
+            is_load_uniform: plan.has_steady_load() && plan.load.generator.steps().is_empty(),
             recovered_from: None,
             is_stalled: false,
             reason: None,

@@ -438,7 +438,7 @@ fn run(
         }
     }
     stopwatch.charge(CostPart::Files);
-    plan.start_date = world.world().map(tracer::World::start_date);
+    plan.execution.start_date = world.world().map(tracer::World::start_date);
     let site = Site {
         layout: project.as_ref().map_or_else(|| layout(plan.system.nodes(), &ports), |project| project.layout.clone()),
         folder: if wall_clock { folder.clone() } else { tracer::HOME.into() },
@@ -480,7 +480,7 @@ fn begin(
     plan: &mut RunPlan,
     journal: &mut Journal<'_>,
 ) -> Result<(), RunError> {
-    if settings.tests.are_alone && (plan.has_load || !plan.faults.is_empty()) {
+    if settings.tests.are_alone && (plan.load.is_sent || !plan.schedule.faults.is_empty()) {
         return Err(RunError::Unavailable("a load or a fault needs the nodes; take `virtual.tests_alone` out".into()));
     }
     let left_out = runner::leave_out(plan, &|injection, plan| network::unsupported(injection, &plan.system))?;
@@ -607,8 +607,8 @@ fn write_records(shared: &mut SharedState, plan: &RunPlan, folder: &runner::Fold
 fn supported_ports(plan: &RunPlan) -> Result<Vec<PortSpec>, RunError> {
     let (what, hint) = match &plan.system.info().launch {
         Launch::Attached(_) => ("a system that runs already", "let the run start it (`kind = \"command\"`)"),
-        _ if plan.check.stop => ("`check.stop`: it checks when the load is over, which is soon", "take it out"),
-        _ if plan.regions.is_some() && plan.system.transport() == Transport::Stdio => {
+        _ if plan.checks.online.stop => ("`check.stop`: it checks when the load is over, which is soon", "take it out"),
+        _ if plan.schedule.regions.is_some() && plan.system.transport() == Transport::Stdio => {
             ("regions for nodes without sockets", "take `[regions]` out")
         }
         Launch::Processes { ports, .. } => return Ok(ports.clone()),
@@ -621,7 +621,7 @@ fn supported_ports(plan: &RunPlan) -> Result<Vec<PortSpec>, RunError> {
 fn require_available(plan: &RunPlan, wall_clock: bool) -> Result<(), RunError> {
     const MACHINE_FAULTS: &[&str] =
         &["clock", "full-disk", "slow-disk", "failing-disk", "power-cut", "flip-bit", "truncate-file"];
-    let mut names = plan.faults.iter().map(|injection| injection.spec.kind.name);
+    let mut names = plan.schedule.faults.iter().map(|injection| injection.spec.kind.name);
     if let Some(name) = names.find(|name| wall_clock && MACHINE_FAULTS.contains(name)) {
         let text = format!("`{name}` needs virtual time; take `testbed = \"{WALL_CLOCK_TESTBED}\"` out");
         return Err(RunError::Unavailable(text));
@@ -640,7 +640,8 @@ fn setup_error(error: &std::io::Error) -> RunError {
 fn shared_state(mut world: ProgramHost, settings: &VirtualSettings, plan: &RunPlan, stop: &Stop) -> SharedState {
     let requested = stop.clone();
     world.stop_when(move || requested.is_set());
-    let router = plan.system.driver.stdio_protocol().map(|protocol| protocol.router(plan.client.timeout, plan.seed));
+    let router =
+        plan.system.driver.stdio_protocol().map(|protocol| protocol.router(plan.load.client.timeout, plan.seed));
     let mut shared = SharedState::new(world, router.map(StdioLinks::new));
     shared.events.borrow_mut().nodes = plan.system.nodes();
     shared.events.borrow_mut().spared.clone_from(&plan.system.info().spared_nodes);
@@ -683,7 +684,8 @@ fn world(
         sync: (settings.sync.min, settings.sync.max),
         shuffle: settings.shuffle,
         shortest_sleep: MIN_SLEEP,
-        power_cuts: plan.may_request_faults() || plan.faults.iter().any(|injection| injection.spec.effect.cuts_power()),
+        power_cuts: plan.may_request_faults()
+            || plan.schedule.faults.iter().any(|injection| injection.spec.effect.cuts_power()),
     });
     let mut world = world.map_err(|error| setup_error(&error))?;
     world.isolate_from_caller();
@@ -702,7 +704,10 @@ fn world(
     if all.stop_at.is_some() {
         world.record_calls();
     }
-    plan.regions.iter().for_each(|regions| network::place_in_regions(&mut world, regions, plan.system.nodes()));
+    plan.schedule
+        .regions
+        .iter()
+        .for_each(|regions| network::place_in_regions(&mut world, regions, plan.system.nodes()));
     all.date.into_iter().for_each(|date| world.set_start_date(date));
     if plan.system.transport() == Transport::Stdio {
         world.start_as_children();
@@ -727,7 +732,7 @@ fn run_phases(
     let scheduler = FaultScheduler::from_plan(plan);
     let options = plan.engine_options(site);
     // Such a fault does not wait until the leader is known.
-    let hits_follower = plan.faults.iter().any(|fault| fault.spec.target == fault::FaultTarget::Follower);
+    let hits_follower = plan.schedule.faults.iter().any(|fault| fault.spec.target == fault::FaultTarget::Follower);
     let early_end = settings.takes_shortcuts.then(|| EarlyEnd::from_plan(plan, settings.failover));
     let (mut phases, system) = PhaseRunner::new(plan);
     let mut nodes = VirtualCluster::new(system, site, &folder, Rc::clone(shared));

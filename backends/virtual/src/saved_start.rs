@@ -63,7 +63,7 @@ pub fn obstacle(plan: &RunPlan) -> Option<&'static str> {
         Some("`{secret.NAME}`, `{tls.NAME}` and `{seed}` differ in each run")
     } else if plan.settings.has("fixture.snapshots") {
         Some("the plan has `fixture.snapshots`")
-    } else if plan.faults.iter().any(|fault| DESTRUCTIVE_FAULTS.contains(&fault.spec.kind.name)) {
+    } else if plan.schedule.faults.iter().any(|fault| DESTRUCTIVE_FAULTS.contains(&fault.spec.kind.name)) {
         Some("a fault destroys stored data")
     } else {
         None
@@ -110,7 +110,8 @@ fn inputs(plan: &RunPlan) -> String {
     }
     let mut client = plan.settings.values();
     client.retain(|path, _| affects_preload(path));
-    let preload = (keys, plan.workload.name, plan.system.padding.filler, plan.initial, Vec::from_iter(client));
+    let preload =
+        (keys, plan.load.workload.name, plan.system.padding.filler, plan.load.initial, Vec::from_iter(client));
     format!("{of_nodes}{preload:?}")
 }
 
@@ -142,10 +143,10 @@ fn run_first_start(
     emit: &mut dyn FnMut(&Event),
 ) -> Result<Folder, RunError> {
     let seed = std::mem::replace(&mut plan.seed, Seed(0));
-    let client = plan.client;
-    plan.client.processes = 1;
-    plan.client.connections = None;
-    plan.client.timeout = PRELOAD_TIMEOUT;
+    let client = plan.load.client;
+    plan.load.client.processes = 1;
+    plan.load.client.connections = None;
+    plan.load.client.timeout = PRELOAD_TIMEOUT;
     plan.system.fixture.saves_start = true;
     let folder = runner::snapshot::run_setup(plan, backend, stop, scratch, &mut |event| {
         if let Event::Phase { phase, .. } = event
@@ -155,7 +156,7 @@ fn run_first_start(
         }
     });
     plan.system.fixture.saves_start = false;
-    plan.client = client;
+    plan.load.client = client;
     plan.seed = seed;
     folder
 }

@@ -39,8 +39,8 @@ mod running;
 mod test_commands;
 
 pub use self::plan::{
-    AcceptedGaps, AdminStep, FaultPolicy, OnlineCheck, PhaseSettings, RecoverySettings, RunPlan, UNTESTED_FIELD,
-    UNTRANSLATED_FIELD,
+    AcceptedGaps, AdminStep, ExecutionState, FaultPolicy, OnlineCheck, PhaseSettings, PlannedBackend, PlannedChecks,
+    PlannedLoad, PlannedSchedule, RecoverySettings, RunPlan, UNTESTED_FIELD, UNTRANSLATED_FIELD,
 };
 pub use backend::fault_support::{Unsupported, leave_out};
 pub use backend::interface::{

@@ -1,4 +1,6 @@
 //! [`RunPlan`]: a plan file after it was read, with everything that a backend needs to run it.
+//!
+//! Its larger parts are [`PlannedBackend`], [`PlannedLoad`], [`PlannedSchedule`] and [`PlannedChecks`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,6 +21,7 @@ use crate::extension::fault_settings::FaultCatalog;
 use crate::extension::hook::RunHooks;
 use crate::extension::interface::{ExtensionSettings, HookInput};
 use crate::plan::tap::Tap;
+use crate::registry::BackendKind;
 use crate::run_folder::folder::Folder;
 
 pub(crate) mod accepted;
@@ -44,18 +47,61 @@ pub struct RunPlan {
     pub seed: Seed,
     /// The system under test.
     pub system: System,
-    /// The name of the backend that runs its nodes.
-    pub testbed: &'static str,
-    /// Whether the plan has chosen that backend.
-    pub(crate) names_testbed: bool,
-    /// Whether that backend runs in virtual time, so that a seed repeats exactly.
+    /// What runs its nodes.
+    pub backend: PlannedBackend,
+    /// What the clients send, and when.
+    pub load: PlannedLoad,
+    /// What happens to the system beside the load.
+    pub schedule: PlannedSchedule,
+    /// How long each phase is.
+    pub phases: PhaseSettings,
+    /// What the run must show to pass.
+    pub checks: PlannedChecks,
+    /// The settings of tools and backends.
+    pub extensions: ExtensionSettings,
+    pub(crate) fixture: FixtureSettings,
+    /// The plan's text with its seed, overrides and defaults filled in. Running it repeats the run.
+    pub effective: String,
+    /// The effective plan as a tree.
+    pub settings: plan::EffectivePlan,
+    /// Warnings about settings that are valid and probably unintended.
+    pub warnings: Vec<String>,
+    /// What belongs to one execution, and does not come from the plan's text.
+    pub execution: ExecutionState,
+}
+
+/// The backend that runs the nodes of a plan, and what it can do.
+#[derive(Clone, Copy)]
+pub struct PlannedBackend {
+    /// Its name in `testbed`.
+    pub name: &'static str,
+    /// Whether the plan has chosen it.
+    pub(crate) is_named: bool,
+    /// Whether it runs in virtual time, so that a seed repeats exactly.
     pub virtual_time: bool,
-    /// Whether that backend runs the nodes on other machines.
+    /// Whether it runs the nodes on other machines.
     pub(crate) has_remote_nodes: bool,
-    /// Whether that backend sees their system calls.
+    /// Whether it sees their system calls.
     pub(crate) traces_programs: bool,
-    /// The kinds of faults for which that backend has mechanisms of its own.
+    /// The kinds of faults for which it has mechanisms of its own.
     pub(crate) mechanisms: &'static [&'static fault::FaultKind],
+}
+
+impl PlannedBackend {
+    pub(crate) fn new(kind: &BackendKind, is_named: bool) -> PlannedBackend {
+        PlannedBackend {
+            name: kind.name,
+            is_named,
+            virtual_time: kind.virtual_time,
+            has_remote_nodes: kind.is_remote,
+            traces_programs: kind.traces_programs,
+            mechanisms: kind.faults,
+        }
+    }
+}
+
+/// The workload of a plan, its clients, and the times at which they send.
+pub struct PlannedLoad {
     /// The settings of the clients.
     pub client: load::Settings,
     /// The generator of operations.
@@ -67,21 +113,19 @@ pub struct RunPlan {
     /// The load profile: when operations are due.
     pub profile: Profile,
     /// False if the plan has only test commands.
-    pub has_load: bool,
+    pub is_sent: bool,
     /// Whether `phases.final_reads` is off only because there is no load, or no way to read.
     pub(crate) has_nothing_to_read: bool,
-    /// The run folder, once the run has begun.
-    pub(crate) folder: Option<Folder>,
-    /// Empty until the fault scheduler has started them.
-    pub(crate) hooks: RunHooks,
-    /// What the nodes' clocks show at the start. A backend with a virtual clock sets it.
-    pub start_date: Option<std::time::SystemTime>,
     /// The load agents, if the plan has any.
     pub agents: Option<agents::AgentSettings>,
     /// The texts of the files that agents need, by their settings.
     pub(crate) attached: BTreeMap<String, String>,
     /// The stages, counts and graceful stop of the load phase.
     pub shape: LoadShape,
+}
+
+/// The faults and admin operations of a plan, and the network on which they happen.
+pub struct PlannedSchedule {
     /// The faults, timed from the start of the load phase.
     pub faults: Vec<Injection>,
     /// If there are any, they say when those faults begin and end.
@@ -93,43 +137,48 @@ pub struct RunPlan {
     pub(crate) drawn_faults: Vec<u32>,
     /// The ids of the faults after which another node must take over.
     pub(crate) failovers: Vec<u32>,
+    /// Whether the plan asks for random faults, and none fits into the load.
+    pub(crate) lacks_random_faults: bool,
     /// The limits that hold for all faults.
     pub fault_policy: FaultPolicy,
-    /// The settings of tools and backends.
-    pub extensions: ExtensionSettings,
     /// Where nodes and clients are, if the plan says so.
     pub regions: Option<Regions>,
     /// The admin operations, timed from the start of the load phase.
     pub admin: Vec<AdminStep>,
-    /// How long each phase is.
-    pub phases: PhaseSettings,
+}
+
+/// How a run of a plan is checked and reported.
+pub struct PlannedChecks {
+    /// The settings of the online checker.
+    pub online: OnlineCheck,
+    /// The objectives that the run must meet.
+    pub objectives: Vec<Objective>,
     /// What the system must do after the faults.
     pub recovery: RecoverySettings,
     pub(crate) tasks: Option<TaskSettings>,
-    /// The settings of the online checker.
-    pub check: OnlineCheck,
     pub(crate) oracles: OracleSettings,
     /// Whether reports quote the nodes' logs.
     pub(crate) shows_logs: bool,
     /// `report.diagnosis`.
     pub(crate) wants_diagnosis: bool,
     pub(crate) call_limits: Vec<call_limits::CallLimit>,
-    /// The objectives that the run must meet.
-    pub objectives: Vec<Objective>,
     /// The gaps and losses with which the run may pass.
     pub accepted: AcceptedGaps,
     /// The assertions that the import of this plan could not translate.
     pub untranslated_assertions: Vec<String>,
-    /// Whether the plan asks for random faults, and none fits into the load.
-    pub(crate) lacks_random_faults: bool,
-    /// Whether the load ends once one of them can no longer be met.
+    /// Whether the load ends once an objective can no longer be met.
     pub(crate) stops_early: bool,
-    /// The plan's text with its seed, overrides and defaults filled in. Running it repeats the run.
-    pub effective: String,
-    /// The effective plan as a tree.
-    pub settings: plan::EffectivePlan,
-    /// Warnings about settings that are valid and probably unintended.
-    pub warnings: Vec<String>,
+}
+
+/// What the caller, the runner and the backend add to a plan when they execute it.
+#[derive(Default)]
+pub struct ExecutionState {
+    /// The run folder, once the run has begun.
+    pub(crate) folder: Option<Folder>,
+    /// Empty until the fault scheduler has started them.
+    pub(crate) hooks: RunHooks,
+    /// What the nodes' clocks show at the start. A backend with a virtual clock sets it.
+    pub start_date: Option<std::time::SystemTime>,
     /// Whether a fault that the backend cannot inject is an error. Otherwise it is skipped. The
     /// caller sets this, not the plan.
     pub strict: bool,
@@ -139,7 +188,6 @@ pub struct RunPlan {
     pub meter: Option<load::LoadMeter>,
     /// Set for a trial, which replaces the phases.
     pub(crate) tap: Option<Tap>,
-    pub(crate) fixture: FixtureSettings,
 }
 
 /// The settings of `[faults]` that apply while the faults are injected and checked.
@@ -190,34 +238,34 @@ pub(crate) struct FixtureSettings {
 impl RunPlan {
     /// One sentence for each dependency that this machine lacks. Other hosts are checked by the run.
     pub fn missing_here(&self) -> Vec<String> {
-        if !self.has_remote_nodes {
+        if !self.backend.has_remote_nodes {
             let for_build = self.fixture.build.as_ref().and_then(|build| build.inputs().err());
             return self.system.missing().into_iter().chain(for_build).collect();
         }
         let missing = self.system.programs().missing_dependencies();
-        missing.iter().map(|missing| format!("{} is missing; {}", missing.what, missing.way_out)).collect()
+        missing.iter().map(|missing| format!("{} is missing; {}", missing.what, missing.hint)).collect()
     }
 
     /// Whether the calls and the nodes' threads are measured during the load. A search looks for
     /// failures, so its runs do without unless an objective needs them.
     pub fn is_diagnosed(&self) -> bool {
-        let is_wanted = self.wants_diagnosis && !sut::memo::is_run_of_search();
-        self.has_load && self.tap.is_none() && (is_wanted || !self.call_limits.is_empty())
+        let is_wanted = self.checks.wants_diagnosis && !sut::memo::is_run_of_search();
+        self.load.is_sent && self.execution.tap.is_none() && (is_wanted || !self.checks.call_limits.is_empty())
     }
 
     /// The options of the load engine for the system at this site.
     pub fn engine_options(&self, site: &Site) -> EngineOptions {
-        let (settings, mut servers) = (&self.client, self.system.servers(site));
-        servers.transcript = self.tap.as_ref().map(|tap| tap.transcript());
-        servers.start_date = self.start_date;
-        if servers.endpoints.is_empty() && !self.has_load {
+        let (settings, mut servers) = (&self.load.client, self.system.servers(site));
+        servers.transcript = self.execution.tap.as_ref().map(|tap| tap.transcript());
+        servers.start_date = self.execution.start_date;
+        if servers.endpoints.is_empty() && !self.load.is_sent {
             // The engine only keeps the time, but it needs an endpoint. Nothing can listen on port 0.
             servers.endpoints.push(([127, 0, 0, 1], 0).into());
             servers.hosts.push(String::new());
         }
         // Built in advance, because the engine's factory may not borrow the system.
         let groups = settings.connections.unwrap_or(settings.processes).min(settings.processes) as u32;
-        let tapped = |client| if let Some(tap) = &self.tap { tap.wrap(client) } else { client };
+        let tapped = |client| if let Some(tap) = &self.execution.tap { tap.wrap(client) } else { client };
         let mut clients: Vec<_> =
             (0..groups).map(|group| Some(tapped(self.system.driver.client(group, &servers)))).collect();
         let make = move |group: usize| clients[group].take().expect("each group's client is made once");
@@ -231,36 +279,36 @@ impl RunPlan {
 
     /// Whether the plan wants final reads, probes and the comparison of replicas.
     pub(crate) fn checks_end(&self) -> bool {
-        self.phases.final_reads || self.has_nothing_to_read
+        self.phases.final_reads || self.load.has_nothing_to_read
     }
 
     /// Whether the run may pass although the fault with this id had no effect.
     pub fn is_optional_fault(&self, id: u32) -> bool {
-        self.fault_policy.optional
-            || self.optional_faults.contains(&id)
-            || self.faults.iter().any(|fault| fault.id == id && fault.spec.optional)
+        self.schedule.fault_policy.optional
+            || self.schedule.optional_faults.contains(&id)
+            || self.schedule.faults.iter().any(|fault| fault.id == id && fault.spec.optional)
     }
 
     /// Creates the hooks of the extensions for a new run.
     pub(crate) fn start_hooks(&self) -> RunHooks {
-        self.hooks.start(self.extensions.hooks(&HookInput {
+        self.execution.hooks.start(self.extensions.hooks(&HookInput {
             settings: &self.extensions,
             seed: self.seed,
-            testbed: self.testbed,
-            virtual_time: self.virtual_time,
-            has_load: self.has_load,
+            testbed: self.backend.name,
+            virtual_time: self.backend.virtual_time,
+            has_load: self.load.is_sent,
             settle: self.phases.settle,
-            requires_recovery: self.recovery.required,
-            recovery_timeout: self.recovery.timeout,
+            requires_recovery: self.checks.recovery.required,
+            recovery_timeout: self.checks.recovery.timeout,
         }));
-        self.hooks.clone()
+        self.execution.hooks.clone()
     }
 
     pub(crate) fn tests(&self) -> &[PlannedTest] {
         self.extensions.get::<Vec<PlannedTest>>().map_or(&[], Vec::as_slice)
     }
 
-    /// Whether it has tests, which may request faults that are not in [`faults`](Self::faults).
+    /// Whether it has tests, which may request faults that are not in [`PlannedSchedule::faults`].
     pub fn may_request_faults(&self) -> bool {
         !self.tests().is_empty()
     }
@@ -282,8 +330,8 @@ impl RunPlan {
 
     /// Whether the load is the same all the time, so that a run may have more of it, or less.
     pub fn has_steady_load(&self) -> bool {
-        let is_constant = match &self.profile {
-            Profile::Open(arrivals) => !self.has_load || matches!(arrivals.shape, workload::Shape::Constant { .. }),
+        let is_constant = match &self.load.profile {
+            Profile::Open(arrivals) => !self.load.is_sent || matches!(arrivals.shape, workload::Shape::Constant { .. }),
             Profile::Closed { .. } => true,
         };
         // A template runs a number of commands, and then checks their work.
@@ -291,22 +339,22 @@ impl RunPlan {
             self.tests().iter().any(|test| matches!(test.source, test_commands::TestSource::Templates { .. }));
         is_constant
             && !has_templates
-            && self.shape == LoadShape::default()
-            && self.admin.is_empty()
-            && self.generator.sessions().is_none_or(|sessions| sessions.loads().is_empty())
+            && self.load.shape == LoadShape::default()
+            && self.schedule.admin.is_empty()
+            && self.load.generator.sessions().is_none_or(|sessions| sessions.loads().is_empty())
             && !self.system.driver_properties().runs_jobs
     }
 
     /// The longest round trip between the clients' region and a node.
     pub fn client_round_trip(&self) -> Duration {
-        let latencies =
-            NodeId::all(self.system.nodes()).filter_map(|node| Some(self.regions.as_ref()?.client_latency(node)));
+        let latencies = NodeId::all(self.system.nodes())
+            .filter_map(|node| Some(self.schedule.regions.as_ref()?.client_latency(node)));
         2 * latencies.max().unwrap_or_default()
     }
 
     /// The checker that runs during the load, if the plan wants one.
     pub fn online_checker(&self) -> Option<OnlineChecker> {
-        self.check.online.then(|| online_checker_for(self.workload, &self.objectives)).flatten()
+        self.checks.online.online.then(|| online_checker_for(self.load.workload, &self.checks.objectives)).flatten()
     }
 }
 

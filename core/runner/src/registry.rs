@@ -78,8 +78,9 @@ impl Registry {
     /// # Errors
     /// If there is none, which means that the plan was changed after it was read.
     pub fn backend_for(&self, plan: &RunPlan) -> Result<Box<dyn Backend>, RunError> {
-        let kind = self.find_backend(plan.testbed, plan.system.transport());
-        let kind = kind.ok_or_else(|| RunError::NotFound(format!("no testbed `{}` runs this system", plan.testbed)))?;
+        let kind = self.find_backend(plan.backend.name, plan.system.transport());
+        let kind =
+            kind.ok_or_else(|| RunError::NotFound(format!("no testbed `{}` runs this system", plan.backend.name)))?;
         Ok((kind.read)(&plan.settings.document().root(), true))
     }
 }

@@ -186,6 +186,7 @@ static AMNESIA: FaultKind = FaultKind {
     effect: "as the name says",
     reveals: "lost writes",
     evidence: "how many keys were forgotten",
+    phrase: None,
     needs: &[],
     options: &[],
     read: |options| Some(Arc::new(Amnesia { restores: options.or("restores", false) })),
@@ -325,7 +326,7 @@ fn read_backend(plan: &plan::Table<'_>, _: bool) -> Box<dyn Backend> {
 impl Backend for ToyBackend {
     fn run(&self, plan: &mut RunPlan, _: &Stop, journal: &mut Journal<'_>) -> Result<(), RunError> {
         let left_out = runner::leave_out(plan, &|_, _| None)?;
-        journal.started(plan, plan.testbed, &[])?;
+        journal.started(plan, plan.backend.name, &[])?;
         journal.left_out(left_out)?;
         let site = Site { layout: Layout::default(), folder: "/".into(), prefix: String::new(), seed: plan.seed };
         let recorder = Recorder::create(&journal.folder().file("history"), 0, &ClockDomain::default())?;

@@ -379,7 +379,7 @@ pub struct MissingDependency {
     /// What is missing: "program `etcd`".
     pub what: String,
     /// A hint: "install it with `apt-get install etcd-server`".
-    pub way_out: String,
+    pub hint: String,
 }
 
 impl MissingDependency {
@@ -387,7 +387,7 @@ impl MissingDependency {
     pub fn for_bin(bin: &str) -> Option<MissingDependency> {
         find_program(bin).is_none().then(|| MissingDependency {
             what: format!("the program `{bin}` of `system.bin`"),
-            way_out: "build it, or name another; a path counts from the current folder, or from the plan's".into(),
+            hint: "build it, or name another; a path counts from the current folder, or from the plan's".into(),
         })
     }
 }

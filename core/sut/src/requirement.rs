@@ -53,7 +53,7 @@ impl Requirement {
             packages.dedup();
             let (first, others) = names.split_first()?;
             let what = if others.is_empty() { first.clone() } else { format!("{first} (and {})", others.join(", ")) };
-            Some(MissingDependency { what, way_out: install_hint(manager, &packages.join(" ")) })
+            Some(MissingDependency { what, hint: install_hint(manager, &packages.join(" ")) })
         };
         [Some("apt"), Some("conda"), Some("pip"), None].into_iter().filter_map(describe).collect()
     }

@@ -169,7 +169,7 @@ impl System {
 
     /// One sentence for each dependency that is missing, with a hint.
     pub fn missing(&self) -> Vec<String> {
-        let describe = |missing: &MissingDependency| format!("{} is missing; {}", missing.what, missing.way_out);
+        let describe = |missing: &MissingDependency| format!("{} is missing; {}", missing.what, missing.hint);
         self.deployment.missing().iter().chain(&self.programs().missing_dependencies()).map(describe).collect()
     }
 

@@ -108,7 +108,12 @@ impl AgentRecorder {
                     self.recorder.complete_with(pending.slot, done, &Answer { completion, body: verbatim(body) });
                     self.times.push(pending.record, pending.sent, Time(pending.sent.0 + service_ns));
                     if let (Some(generator), Some(invocation)) = (&mut follower, &pending.invocation) {
-                        generator.heard(process, invocation, &Answer { completion, body: parsed(body) });
+                        generator.on_complete(
+                            process,
+                            invocation,
+                            &mut Answer { completion, body: parsed(body) },
+                            None,
+                        );
                     }
                 }
             }

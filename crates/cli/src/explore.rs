@@ -150,7 +150,7 @@ pub fn command(mut options: ExploreOptions) -> CliResult {
             println!("interrupted; to go on, add `--resume {}`", shell_word(&summary.folder));
         }
     }
-    Ok(if stop.is_set() && summary.failed == 0 { Exit::Interrupted } else { exit_of(summary.exit_code()) })
+    Ok(if stop.is_set() && summary.outcomes.failed == 0 { Exit::Interrupted } else { exit_of(summary.exit_code()) })
 }
 
 /// Puts the recording in the place of the command. A search that is resumed has its recording already.

@@ -77,7 +77,7 @@ fn entries(category: Category) -> Vec<ListEntry> {
                 let bugs = protocol.into_iter().flat_map(|protocol| protocol.bugs);
                 let missing = (info.missing)().into_iter();
                 (protocol.is_some() || category == Category::Systems).then(|| ListEntry {
-                    unavailable: missing.map(|it| format!("{} is missing; {}", it.what, it.way_out)).collect(),
+                    unavailable: missing.map(|it| format!("{} is missing; {}", it.what, it.hint)).collect(),
                     bugs: bugs.map(|bug| BugEntry { name: bug.name, about: bug.about, source: bug.source }).collect(),
                     ..entry(info.name, info.about)
                 })

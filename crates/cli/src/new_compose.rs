@@ -27,7 +27,7 @@ pub fn draft_with(
         return Err(Exit::NoInput.error(format!("there is no Compose file `{source}`")));
     }
     let program = ComposeProgram::find()
-        .map_err(|missing| Exit::Unavailable.error(format!("{} is missing; {}", missing.what, missing.way_out)))?;
+        .map_err(|missing| Exit::Unavailable.error(format!("{} is missing; {}", missing.what, missing.hint)))?;
     draft(program, Path::new(source))
         .map_err(|reason| Exit::BadData.error(plan::secret::redact(&format!("`{source}` cannot be read: {reason}"))))
 }

@@ -93,7 +93,7 @@ pub fn command(plan: Option<&str>, options: &RunOptions) -> CliResult {
     }
     if let Some(master) = &options.spark {
         let source = PlanSource { name: &name, text: &text, set: &options.set, seed: Some(1) };
-        if run::read_plan(&source).map_err(RunError::Plan)?.testbed != virtual_backend::NAME {
+        if run::read_plan(&source).map_err(RunError::Plan)?.backend.name != virtual_backend::NAME {
             return Err(usage("`--spark` spreads only runs in virtual time; add `--set testbed=virtual`"));
         }
         return crate::python::run(master, plan, options);
@@ -159,13 +159,13 @@ impl Series<'_> {
             Ok(plan) => plan,
             Err(diagnostics) => return failed(&RunError::Plan(diagnostics)),
         };
-        plan.strict = self.options.strict;
-        plan.meter = self.metrics.as_ref().map(MetricsServer::meter);
+        plan.execution.strict = self.options.strict;
+        plan.execution.meter = self.metrics.as_ref().map(MetricsServer::meter);
         if let Some(foreground) = &self.foreground {
             if let Err(error) = foreground.check(&plan) {
                 return error.print();
             }
-            plan.foreground = Some(foreground.clone());
+            plan.execution.foreground = Some(foreground.clone());
         }
         let found_with = plan.settings.document().root().section(virtual_backend::NAME).get("found_with");
         match self.execute(plan) {
@@ -253,11 +253,13 @@ impl Series<'_> {
     fn run_many(&self) -> Exit {
         let source = PlanSource { name: self.name, text: self.text, set: self.set, seed: Some(1) };
         match run::read_plan(&source) {
-            Ok(plan) if plan.testbed == virtual_backend::NAME && self.metrics.is_some() => {
+            Ok(plan) if plan.backend.name == virtual_backend::NAME && self.metrics.is_some() => {
                 return usage("in virtual time, `--metrics` serves one run at a time; choose it with `--seed`").print();
             }
             // The search reads its plan from a file, and a command after `--` has none.
-            Ok(plan) if plan.testbed == virtual_backend::NAME && self.foreground.is_none() => return self.search(),
+            Ok(plan) if plan.backend.name == virtual_backend::NAME && self.foreground.is_none() => {
+                return self.search();
+            }
             Ok(_) => {}
             Err(diagnostics) => return failed(&RunError::Plan(diagnostics)),
         }

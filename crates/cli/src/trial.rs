@@ -24,13 +24,13 @@ const LOG_LINES: usize = 8;
 pub fn command(plan: &str, set: &[Setting], runs: &Path) -> CliResult {
     let (name, text) = crate::run::plan_text(plan)?;
     let parsed = run::read_plan(&PlanSource { name: &name, text: &text, set, seed: None }).map_err(RunError::Plan)?;
-    if parsed.testbed == "simulated" {
+    if parsed.backend.name == "simulated" {
         return Err(Exit::Usage.error("simulated nodes exchange no bytes; add `--set testbed=loopback`"));
     }
     let _names = parsed.system.use_node_names();
     let nodes = NodeId::all(parsed.system.info().serving_nodes()).map(|node| node.to_string());
     let servers = Vec::from_iter(nodes.chain(parsed.system.further_hosts.iter().map(|host| host.authority.clone())));
-    let agreement = if parsed.workload.is_custom() { " as the script says" } else { "" };
+    let agreement = if parsed.load.workload.is_custom() { " as the script says" } else { "" };
     let warnings = parsed.warnings.clone();
     let has_tests = parsed.settings.has("tests");
     let stop = stop_on_signals()?;

@@ -54,6 +54,9 @@ pub struct FaultKind {
     pub reveals: &'static str,
     /// The evidence that it took effect.
     pub evidence: &'static str,
+    /// What it did, as a clause for the summary of a failure. `{nodes}`, `{was}`, `{links}`,
+    /// `{duration}` and `{options}` are filled in. Without one, the fault is quoted as the plan has it.
+    pub phrase: Option<&'static str>,
     /// The capabilities that a testbed needs for it.
     pub needs: &'static [Requirement],
     /// Its settings beside `at`, `lasts`, `kind` and `target`.
@@ -63,6 +66,22 @@ pub struct FaultKind {
     pub read: fn(&Table<'_>) -> Option<Arc<dyn FaultEffect>>,
     /// As `read`, for random schedules: options that are not set are drawn.
     pub draw: fn(&Table<'_>, &mut Rng) -> Option<Arc<dyn FaultEffect>>,
+}
+
+/// A form of a kind that is described in other words than the kind itself.
+pub struct FaultVariant {
+    /// Its name in a run folder.
+    pub name: &'static str,
+    /// It replaces [`FaultKind::phrase`].
+    pub phrase: &'static str,
+}
+
+const VARIANTS: [FaultVariant; 3] = [crate::ISOLATE, crate::HOLD_AT_SYSTEM_CALLS, crate::ROLLING_UPGRADE];
+
+/// The phrase of the registered kind, or of the variant, with this name.
+pub fn phrase(name: &str) -> Option<&'static str> {
+    let of_kind = FAULTS.iter().find(|kind| kind.name == name).and_then(|kind| kind.phrase);
+    of_kind.or_else(|| VARIANTS.iter().find(|variant| variant.name == name).map(|variant| variant.phrase))
 }
 
 /// A capability that a testbed must have to inject a fault.

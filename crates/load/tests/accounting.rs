@@ -10,7 +10,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use base::{NodeId, Time};
-use history::{ClockDomain, ErrorKind, History, Operation, Outcome, Phase, Recorder, Request};
+use history::{ClockDomain, ErrorKind, History, Invocation, Operation, Outcome, Phase, Recorder, Request};
 use load::{Control, Engine, EngineOptions, EngineTeam, Limit, Spin, Stage, TargetPolicy, Transport, Work};
 use proto::Target;
 use testkit::ms;
@@ -286,11 +286,11 @@ fn a_rotating_process_turns_to_the_next_node_when_one_does_not_answer() {
 struct Large;
 
 impl Generator for Large {
-    fn request(&mut self, index: u64) -> Request {
-        Request { size: 6 << 20, ..Request::write(0, index + 1) }
+    fn invocation(&mut self, index: u64, _process: u32) -> Invocation {
+        Request { size: 6 << 20, ..Request::write(0, index + 1) }.into()
     }
 
-    fn final_reads(&self) -> Vec<Request> {
+    fn final_reads(&self) -> Vec<Invocation> {
         Vec::new()
     }
 }

@@ -21,7 +21,8 @@ pub struct SkippedFault {
     /// Why it cannot be injected.
     pub why: String,
     /// A hint: the command, privilege or setting that would make it possible.
-    pub way_out: String,
+    #[serde(rename = "way_out")]
+    pub hint: String,
 }
 
 /// Describes the skipped faults, in one sentence for each reason.
@@ -46,13 +47,13 @@ pub fn refusal_reasons(left_out: &[SkippedFault]) -> Vec<String> {
 fn by_reason(left_out: &[SkippedFault], suffix: &str) -> Vec<String> {
     let mut reasons: Vec<(&str, &str)> = Vec::new();
     for fault in left_out {
-        let reason = (fault.why.as_str(), fault.way_out.as_str());
+        let reason = (fault.why.as_str(), fault.hint.as_str());
         if !reasons.contains(&reason) {
             reasons.push(reason);
         }
     }
     let describe_group = |(why, hint): (&str, &str)| {
-        let group = left_out.iter().filter(|fault| (fault.why.as_str(), fault.way_out.as_str()) == (why, hint));
+        let group = left_out.iter().filter(|fault| (fault.why.as_str(), fault.hint.as_str()) == (why, hint));
         let names: Vec<String> = group.map(|fault| format!("#{} {} {}", fault.id, fault.kind, fault.target)).collect();
         let (fault, suffix) = match names.len() {
             1 => ("fault", suffix.replace("are", "is")),
@@ -88,7 +89,7 @@ mod tests {
             kind: kind.into(),
             target: "leader".into(),
             why: why.into(),
-            way_out: "install it".into(),
+            hint: "install it".into(),
         };
         let all = [fault(2, "partition", "no relay"), fault(3, "clock", "shared"), fault(5, "loss", "no relay")];
         let lines = describe(&all);

@@ -62,32 +62,32 @@ impl CapacityPlan {
             plan.with([("faults", "{}"), ("admin", "{}"), ("phases.load", &micros(length))]).with(extra_override);
         let parsed = plan.read(1)?;
         // Only after a whole visit do all its steps come at the full rate.
-        let visit = parsed.generator.sessions().map(Sessions::longest_pauses).unwrap_or_default();
+        let visit = parsed.load.generator.sessions().map(Sessions::longest_pauses).unwrap_or_default();
         let phases = [("phases.warmup", parsed.phases.warmup), ("phases.load", parsed.phases.load)];
         for (phase, _) in phases.iter().filter(|(_, length)| *length < visit) {
             plan = plan.with([(*phase, micros(visit).as_str())]);
         }
         let (profile, rate) = arrival_profile(&parsed)?;
-        let is_linear = |it: &Sessions| !(0..parsed.generator.steps().len()).any(|step| it.marks_iterations(step));
-        let has_default_objectives = !parsed.objectives.iter().any(|it| matches!(it, Objective::Latency(..)));
-        let limits_errors = parsed.objectives.iter().any(|it| matches!(it, Objective::ErrorShare(_)));
+        let is_linear = |it: &Sessions| !(0..parsed.load.generator.steps().len()).any(|step| it.marks_iterations(step));
+        let has_default_objectives = !parsed.checks.objectives.iter().any(|it| matches!(it, Objective::Latency(..)));
+        let limits_errors = parsed.checks.objectives.iter().any(|it| matches!(it, Objective::ErrorShare(_)));
         let mut plan = plan.with(has_default_objectives.then_some(DEFAULT_LATENCY));
         if !limits_errors {
             plan = plan.with([DEFAULT_ERRORS]);
         }
         // A rate objective is compared with the capacity, so it must not stop a single run.
-        if parsed.objectives.iter().any(|it| matches!(it, Objective::Rate(_))) {
+        if parsed.checks.objectives.iter().any(|it| matches!(it, Objective::Rate(_))) {
             plan = plan.with([("objectives.stop_early", "false")]);
         }
-        let (start_rate, objectives) = (rate.unwrap_or(DEFAULT_START_RATE), plan.read(1)?.objectives);
+        let (start_rate, objectives) = (rate.unwrap_or(DEFAULT_START_RATE), plan.read(1)?.checks.objectives);
         Ok(CapacityPlan {
             plan,
             profile,
-            graceful_stop: parsed.shape.graceful_stop,
+            graceful_stop: parsed.load.shape.graceful_stop,
             longer_visit: phases.iter().any(|(_, length)| *length < visit).then_some(visit),
             length: parsed.phases.load.max(visit),
             visit: None,
-            counts_users: parsed.generator.sessions().is_some_and(is_linear),
+            counts_users: parsed.load.generator.sessions().is_some_and(is_linear),
             start_rate,
             max_rate: f64::INFINITY,
             objectives,
@@ -198,18 +198,18 @@ fn micros(length: Duration) -> String {
 /// The name of the plan's arrival profile, and its rate if that is constant.
 fn arrival_profile(plan: &RunPlan) -> Result<(&'static str, Option<f64>), RunError> {
     let unavailable = |text: String| Err(RunError::Unavailable(text));
-    if plan.virtual_time {
+    if plan.backend.virtual_time {
         return unavailable(format!(
             "`{}` runs in virtual time, where computing takes none and any rate can be had; \
              search in real time: `--set testbed=loopback`",
             plan.name
         ));
     }
-    if plan.generator.sessions().is_some_and(|sessions| !sessions.has_shared_load()) {
+    if plan.load.generator.sessions().is_some_and(|sessions| !sessions.has_shared_load()) {
         let help = "give one of them a `weight` instead: the search sets the rate of `[load]`";
         return unavailable(format!("all scenarios of `{}` have a load of their own; {help}", plan.name));
     }
-    match &plan.profile {
+    match &plan.load.profile {
         Profile::Closed { processes, .. } => unavailable(format!(
             "`{}` has a closed loop, which sends only as fast as the system responds, so there is no rate to search; \
              give it one: `--set 'load={{rate=\"100/s\"}}' --set client.processes={processes}`",

@@ -12,7 +12,7 @@ use crate::{PlanSource, PlanText, RunError, RunPlan, RunSeries};
 /// Refuses plans that cannot run here, and plans in virtual time: computing takes no time there, so
 /// latencies would only repeat the settings in `[virtual]`.
 pub fn require_comparable(plan: &RunPlan) -> Result<(), RunError> {
-    if plan.testbed == virtual_backend::NAME {
+    if plan.backend.name == virtual_backend::NAME {
         return Err(RunError::Unavailable(format!(
             "`{}` runs in virtual time, where latencies are those of the plan's settings and say nothing of how fast a system is; \
              compare it in real time: `--set testbed=loopback`, or only its calls: `--fail-if 'calls > +0%'`",

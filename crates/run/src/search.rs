@@ -292,9 +292,9 @@ fn shorter(finished: &FinishedRun) -> Vec<(String, &'static str, String)> {
 
 fn fewer_processes(finished: &FinishedRun) -> Vec<(String, &'static str, String)> {
     let Ok(plan) = REGISTRY.read_stored_plan(&finished.results.plan) else { return Vec::new() };
-    let (setting, processes) = match plan.profile {
+    let (setting, processes) = match plan.load.profile {
         workload::Profile::Closed { processes, .. } => ("load.processes", processes),
-        _ => ("client.processes", plan.client.processes),
+        _ => ("client.processes", plan.load.client.processes),
     };
     let fewer = [2, processes / 2].into_iter().filter(|fewer| *fewer >= 2 && *fewer < processes);
     fewer.map(|fewer| (format!("with {fewer} processes"), setting, fewer.to_string())).collect()

@@ -14,10 +14,10 @@ pub trait OperationGenerator {
     fn next(&mut self, index: u64, client: u32) -> Invocation;
 
     /// Receives the result of a client's operation, before that client's next one.
-    fn heard(&mut self, _client: u32, _invoked: &Invocation, _answer: &Answer) {}
+    fn on_complete(&mut self, _client: u32, _invoked: &Invocation, _answer: &Answer) {}
 
     /// The final operations, which run after the load.
-    fn last(&self) -> Vec<Invocation> {
+    fn final_reads(&self) -> Vec<Invocation> {
         Vec::new()
     }
 }

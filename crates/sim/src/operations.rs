@@ -158,7 +158,7 @@ impl Operations {
             && let Some(generator) = &self.generator
             && let (Some(invocation), Some(answer)) = (self.extended(token), self.answer(token))
         {
-            generator.operations.borrow_mut().heard(client, invocation, &answer);
+            generator.operations.borrow_mut().on_complete(client, invocation, &answer);
         }
         Some(client)
     }

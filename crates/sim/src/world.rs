@@ -464,7 +464,7 @@ impl World {
     /// The final operations of the driven clients' generator, if they have one.
     pub fn final_invocations(&self) -> Vec<Invocation> {
         let generator = self.core.operations.generator.as_ref();
-        generator.map_or(Vec::new(), |generator| generator.operations.borrow().last())
+        generator.map_or(Vec::new(), |generator| generator.operations.borrow().final_reads())
     }
 
     /// The operations on objects other than registers, in order of invocation. Pending ones are

@@ -238,7 +238,7 @@ fn engine_socket() -> Result<String> {
     };
     if !host.starts_with("unix://") {
         let what = "`DOCKER_HOST` or the Docker context names an engine that is not on a socket of this machine".into();
-        return Err(Error::Unsupported { what, way_out: "run assize where the engine runs" });
+        return Err(Error::Unsupported { what, hint: "run assize where the engine runs" });
     }
     Ok(host)
 }
@@ -246,8 +246,8 @@ fn engine_socket() -> Result<String> {
 fn no_engine(host: &str, stderr_text: &str) -> Error {
     if stderr_text.to_lowercase().contains("permission denied") {
         let what = format!("this user may not use the Docker engine at `{host}`");
-        return Error::Privilege { what, way_out: "join the group `docker`, or run assize as root" };
+        return Error::Privilege { what, hint: "join the group `docker`, or run assize as root" };
     }
     let what = format!("no Docker engine answers at `{host}` ({stderr_text})");
-    Error::Unsupported { what, way_out: "start it: `sudo systemctl start docker`" }
+    Error::Unsupported { what, hint: "start it: `sudo systemctl start docker`" }
 }

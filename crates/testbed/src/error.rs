@@ -23,14 +23,14 @@ pub enum Error {
         /// The refused operation.
         what: String,
         /// A hint on how to get it.
-        way_out: &'static str,
+        hint: &'static str,
     },
     /// This testbed does not support the operation.
     Unsupported {
         /// The unsupported operation.
         what: String,
         /// A hint: the testbed that supports it, or the setting to change.
-        way_out: &'static str,
+        hint: &'static str,
     },
     /// A call that does not fit the state of the testbed: a node that was never started, a run id
     /// in use.
@@ -55,10 +55,10 @@ impl Error {
     }
 
     /// A hint, if one is known: a command, a privilege or a setting.
-    pub fn way_out(&self) -> Option<String> {
+    pub fn hint(&self) -> Option<String> {
         match self {
             Error::MissingProgram { package, .. } => package.as_deref().map(install),
-            Error::Privilege { way_out, .. } | Error::Unsupported { way_out, .. } => Some(way_out.to_string()),
+            Error::Privilege { hint, .. } | Error::Unsupported { hint, .. } => Some(hint.to_string()),
             Error::State(_) | Error::Io { .. } => None,
         }
     }
@@ -76,7 +76,7 @@ impl fmt::Display for Error {
                 write!(f, "`{program}` is missing, {purpose}; {}", install(package))
             }
             Error::MissingProgram { program, package: None, purpose } => write!(f, "`{program}` is missing, {purpose}"),
-            Error::Privilege { what, way_out } | Error::Unsupported { what, way_out } => write!(f, "{what}; {way_out}"),
+            Error::Privilege { what, hint } | Error::Unsupported { what, hint } => write!(f, "{what}; {hint}"),
             Error::State(message) => f.write_str(message),
             Error::Io { what, source } => write!(f, "{what}: {}", explain(source)),
         }

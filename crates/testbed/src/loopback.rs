@@ -53,15 +53,14 @@ impl Loopback {
     /// Marks this testbed as a fallback for network namespaces, which failed with this error. The
     /// error's hint becomes the hint for link faults.
     pub fn instead_of_namespaces(self, refused: &Error) -> Self {
-        let hint =
-            refused.way_out().map(|way_out| format!("use network namespaces, where links can be broken: {way_out}"));
+        let hint = refused.hint().map(|hint| format!("use network namespaces, where links can be broken: {hint}"));
         Loopback { namespaces_hint: hint, ..self }
     }
 
     fn links(&mut self) -> Result<&mut RelayedLinks> {
         self.links.as_mut().ok_or(Error::Unsupported {
             what: "nodes on loopback dial each other directly, so links cannot be broken".to_string(),
-            way_out: "use `testbed = \"namespaces\"`, or relays if the system can be told at which address each node dials each other",
+            hint: "use `testbed = \"namespaces\"`, or relays if the system can be told at which address each node dials each other",
         })
     }
 }

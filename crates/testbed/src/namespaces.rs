@@ -107,7 +107,7 @@ impl Namespaces {
 
     /// The hint for running nodes in network namespaces.
     pub fn way_in() -> String {
-        match privilege::access().err().and_then(|error| error.way_out()) {
+        match privilege::access().err().and_then(|error| error.hint()) {
             None => "run it in network namespaces: `--set testbed=namespaces`".to_string(),
             Some(first) => format!(
                 "use network namespaces, where links can be broken: {first}; then choose `--set testbed=namespaces`"
@@ -346,11 +346,11 @@ fn address(node: NodeId, ports: &[PortSpec]) -> NodeAddress {
 
 /// The error for a process that may create namespaces, but not interfaces in them.
 fn interfaces_refused(error: std::io::Error) -> Error {
-    let way_out = match error.kind() {
+    let hint = match error.kind() {
         std::io::ErrorKind::PermissionDenied => privilege::CONTAINER_HINT,
         std::io::ErrorKind::StorageFull => "raise the limit: `sudo sysctl user.max_net_namespaces=10000`",
         std::io::ErrorKind::Unsupported => "load the kernel's modules: `sudo modprobe -a bridge veth af_packet`",
         _ => return Error::Io { what: "create the nodes' network".into(), source: error },
     };
-    Error::Privilege { what: format!("the nodes' network cannot be created here: {error}"), way_out }
+    Error::Privilege { what: format!("the nodes' network cannot be created here: {error}"), hint }
 }

@@ -62,21 +62,19 @@ pub trait Testbed: Send {
     /// Replaces the rule for duplication, reordering and bandwidth on a directed link.
     fn set_packet_rule(&mut self, from: NodeId, to: NodeId, rule: PacketRule) -> Result<()> {
         let hint = "choose `testbed = \"namespaces\"`";
-        Err(crate::Error::Unsupported {
-            what: format!("`{from} → {to}: {rule}` is not possible here"), way_out: hint
-        })
+        Err(crate::Error::Unsupported { what: format!("`{from} → {to}: {rule}` is not possible here"), hint })
     }
 
     /// Leads the TCP connections to the port `alias` of a node to its `port`.
     fn alias_port(&mut self, _node: NodeId, _alias: u16, _port: u16) -> Result<()> {
         let what = "a node has no network of its own here".into();
-        Err(crate::Error::Unsupported { what, way_out: "choose `testbed = \"namespaces\"`" })
+        Err(crate::Error::Unsupported { what, hint: "choose `testbed = \"namespaces\"`" })
     }
 
     /// Applies the effect of a fault to a flow.
     fn begin_flow(&mut self, _fault: u32, _flow: &Flow) -> Result<()> {
         let what = "a fault on one link is not possible here".into();
-        Err(crate::Error::Unsupported { what, way_out: "choose `testbed = \"namespaces\"`" })
+        Err(crate::Error::Unsupported { what, hint: "choose `testbed = \"namespaces\"`" })
     }
 
     /// Ends that, and returns the count for [`Flow::evidence`].
@@ -170,7 +168,7 @@ pub trait Testbed: Send {
                 FaultAction::Resume(node) => self.resume(*node)?,
                 _ => {
                     let hint = "choose `testbed = \"simulated\"`";
-                    return Err(crate::Error::Unsupported { what: format!("`{action}`"), way_out: hint });
+                    return Err(crate::Error::Unsupported { what: format!("`{action}`"), hint });
                 }
             });
         }
@@ -212,7 +210,7 @@ impl Capability {
 
     /// An unsupported fault.
     pub fn lacks(fault: &'static str, why: &str, hint: &str) -> Self {
-        Capability { fault, lack: Some(Limitation { why: why.to_string(), way_out: hint.to_string() }) }
+        Capability { fault, lack: Some(Limitation { why: why.to_string(), hint: hint.to_string() }) }
     }
 }
 
@@ -222,7 +220,7 @@ pub struct Limitation {
     /// The reason.
     pub why: String,
     /// A hint for the user: a package to install, a setting to change or a privilege to get.
-    pub way_out: String,
+    pub hint: String,
 }
 
 /// The network namespace of clients. The default is assize's own.

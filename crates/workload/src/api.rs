@@ -27,7 +27,7 @@ impl Generator for RootPage {
         Invocation::new(API.object, Function::Visit, 0, Datum::map([("request", "GET /".into())]))
     }
 
-    fn last(&self) -> Vec<Invocation> {
+    fn final_reads(&self) -> Vec<Invocation> {
         Vec::new()
     }
 }

@@ -49,7 +49,7 @@ impl Generator for Bank {
         Invocation::new("bank", Function::Transfer, 0, Datum::map(transfer))
     }
 
-    fn last(&self) -> Vec<Invocation> {
+    fn final_reads(&self) -> Vec<Invocation> {
         vec![self.read()]
     }
 }

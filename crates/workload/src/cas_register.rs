@@ -12,7 +12,7 @@
 //! next write to the key, which is why the mix needs writes.
 
 use base::Seed;
-use history::{Function, NIL, Request};
+use history::{Function, Invocation, NIL, Request};
 use plan::{EffectivePlan, Table};
 
 use crate::generator::WrittenKeys;
@@ -128,9 +128,7 @@ impl CasRegister {
     fn is_stale(&self, index: u64) -> bool {
         base::mix(self.seed, index).is_multiple_of(STALE_ONE_IN)
     }
-}
 
-impl Generator for CasRegister {
     fn request(&mut self, index: u64) -> Request {
         let key = self.keys.key(index);
         let function = self.mix.function(index);
@@ -151,16 +149,22 @@ impl Generator for CasRegister {
         };
         Request { size: self.values.size(value), ..request }
     }
+}
+
+impl Generator for CasRegister {
+    fn invocation(&mut self, index: u64, _process: u32) -> Invocation {
+        self.request(index).into()
+    }
 
     fn value_sizes(&self) -> Vec<u32> {
         self.values.sizes.clone()
     }
 
-    fn asks(&self, function: Function) -> bool {
-        self.mix.asks(function)
+    fn invokes(&self, function: Function) -> bool {
+        self.mix.invokes(function)
     }
 
-    fn final_reads(&self) -> Vec<Request> {
+    fn final_reads(&self) -> Vec<Invocation> {
         self.touched.reads()
     }
 }

@@ -54,7 +54,7 @@ impl Generator for CounterGenerator {
         }
     }
 
-    fn last(&self) -> Vec<Invocation> {
+    fn final_reads(&self) -> Vec<Invocation> {
         self.choice.keys().map(|key| Invocation::new("counter", Function::Read, key, Datum::Nil)).collect()
     }
 

@@ -10,6 +10,7 @@
 
 use std::collections::BTreeMap;
 
+use base::Time;
 use history::{Answer, Datum, ErrorKind, Function, Invocation, Outcome};
 
 use crate::choice::{Choice, keys_field};
@@ -58,7 +59,7 @@ impl Generator for FencedMutexGenerator {
         Invocation::new("lock", Function::Acquire, lock, self.holder(process))
     }
 
-    fn last(&self) -> Vec<Invocation> {
+    fn final_reads(&self) -> Vec<Invocation> {
         Vec::new()
     }
 
@@ -66,7 +67,7 @@ impl Generator for FencedMutexGenerator {
         true
     }
 
-    fn heard(&mut self, process: u32, invoked: &Invocation, answer: &Answer) {
+    fn on_complete(&mut self, process: u32, invoked: &Invocation, answer: &mut Answer, _now: Option<Time>) {
         match (invoked.request.function, answer.completion.outcome) {
             (Function::Acquire, Outcome::Ok) => _ = self.held.insert(process, invoked.request.key),
             // An unreachable system leaves the lock held.

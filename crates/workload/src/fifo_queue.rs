@@ -4,6 +4,7 @@
 //! out twice, out of order or never. **Final reads**: each queue is dequeued as often as values may
 //! be left in it, and once more.
 
+use base::Time;
 use history::{Answer, Datum, Function, Invocation, Outcome};
 
 use crate::choice::{Choice, keys_field, value};
@@ -39,7 +40,7 @@ impl Generator for FifoQueueGenerator {
         }
     }
 
-    fn last(&self) -> Vec<Invocation> {
+    fn final_reads(&self) -> Vec<Invocation> {
         let dequeues = |key| {
             let dequeue = Invocation::new("queue", Function::Dequeue, key, Datum::Nil);
             std::iter::repeat_n(dequeue, self.max_len[key as usize] + 1)
@@ -51,7 +52,7 @@ impl Generator for FifoQueueGenerator {
         true
     }
 
-    fn heard(&mut self, _process: u32, invoked: &Invocation, answer: &Answer) {
+    fn on_complete(&mut self, _process: u32, invoked: &Invocation, answer: &mut Answer, _now: Option<Time>) {
         let max_len = &mut self.max_len[invoked.request.key as usize];
         match (invoked.request.function, answer.completion.outcome) {
             (Function::Enqueue, Outcome::Ok | Outcome::Info) => *max_len += 1,

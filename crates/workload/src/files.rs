@@ -88,11 +88,11 @@ impl Generator for FilesGenerator {
     }
 
     /// Creates the shared files before the load, because clients may cache negative lookups.
-    fn first(&self) -> Vec<Invocation> {
+    fn initial_operations(&self) -> Vec<Invocation> {
         self.shared_files().map(|(how, file)| self.write(how, &file, Datum::Integer(0))).collect()
     }
 
-    fn last(&self) -> Vec<Invocation> {
+    fn final_reads(&self) -> Vec<Invocation> {
         let new = self.created.iter().copied().map(new_file);
         self.shared_files().map(|(_, file)| file).chain(new).map(|file| read(&file)).collect()
     }

@@ -37,12 +37,17 @@ pub struct StepName {
 /// workload that [listens](Generator::listens): it may use earlier responses to the same process (a
 /// fencing token, an offset).
 ///
-/// Implement [`request`](Generator::request) and [`final_reads`](Generator::final_reads) if a
-/// [`Request`] holds the whole operation, as for registers. Otherwise implement
-/// [`invocation`](Generator::invocation) and [`last`](Generator::last). Each defaults to the other.
+/// Only [`invocation`](Generator::invocation) and [`final_reads`](Generator::final_reads) are required.
 pub trait Generator: Send {
-    /// The request of this index. Written values are unique: `index + 1`.
-    fn request(&mut self, index: u64) -> Request {
+    /// The operation of this index, for this process. Written values are unique: `index + 1`.
+    fn invocation(&mut self, index: u64, process: u32) -> Invocation;
+
+    /// Reads of every key that the operations so far could have changed. They are sent after the
+    /// load, so that a lost write is detected. The system decides which nodes get them.
+    fn final_reads(&self) -> Vec<Invocation>;
+
+    /// What the history records for an operation that was due, but that no process has sent.
+    fn unsent_request(&mut self, index: u64) -> Request {
         self.invocation(index, 0).request
     }
 
@@ -53,24 +58,8 @@ pub trait Generator: Send {
     }
 
     /// Whether the workload invokes this function, which the client must then support.
-    fn asks(&self, _function: Function) -> bool {
+    fn invokes(&self, _function: Function) -> bool {
         true
-    }
-
-    /// Reads of every key that the requests so far could have changed. They are sent to every node
-    /// after the load, so that a lost write is detected.
-    fn final_reads(&self) -> Vec<Request> {
-        self.last().iter().map(|last| last.request).collect()
-    }
-
-    /// The operation of this index, for this process.
-    fn invocation(&mut self, index: u64, _process: u32) -> Invocation {
-        self.request(index).into()
-    }
-
-    /// The final reads as invocations. The system decides which nodes get them.
-    fn last(&self) -> Vec<Invocation> {
-        self.final_reads().into_iter().map(Invocation::from).collect()
     }
 
     /// The next final read, for an object that is read in pages. It is the same read if the answer
@@ -84,17 +73,12 @@ pub trait Generator: Send {
     fn probe(&mut self, access: Access, index: u64, process: u32) -> Option<Invocation> {
         let is_match = |invocation: &Invocation| Access::of(invocation) == Some(access);
         let drawn = (index..index + PROBE_SPACING).map(|index| self.invocation(index, process)).find(is_match);
-        drawn.or_else(|| self.last().into_iter().find(is_match))
+        drawn.or_else(|| self.final_reads().into_iter().find(is_match))
     }
 
     /// How many of its first operations only insert the initial data.
     fn preload(&self) -> u64 {
         0
-    }
-
-    /// Whether the load is expected to send the step at this index of [`steps`](Generator::steps).
-    fn schedules_step(&self, _step: usize) -> bool {
-        true
     }
 
     /// The consistency model if the plan names none; `None`: the workload's default in `assize
@@ -113,7 +97,7 @@ pub trait Generator: Send {
         1
     }
 
-    /// Whether the generator needs completions, through [`heard`](Generator::heard).
+    /// Whether the generator needs completions, through [`on_complete`](Generator::on_complete).
     fn listens(&self) -> bool {
         false
     }
@@ -133,20 +117,15 @@ pub trait Generator: Send {
         Datum::Nil
     }
 
-    /// Completion callback: called with the result of an operation before its process invokes the
-    /// next.
-    fn heard(&mut self, _process: u32, _invoked: &Invocation, _answer: &Answer) {}
+    /// Called with the result of an operation before its process invokes the next. The load engine
+    /// records the answer afterwards, so the generator may extend it. `now` is `None` if the caller
+    /// does not keep the time of the load.
+    fn on_complete(&mut self, _process: u32, _invoked: &Invocation, _answer: &mut Answer, _now: Option<Time>) {}
 
     /// Called with the due time before each [`invocation`](Generator::invocation) of a generator
     /// that listens. `Some` means that the process has nothing to send, and pauses instead.
     fn prepare(&mut self, _index: u64, _process: u32, _due: Time) -> Option<Continuation> {
         None
-    }
-
-    /// The load engine's form of [`heard`](Generator::heard). It is called before the answer is
-    /// recorded, so the generator may extend it.
-    fn complete(&mut self, process: u32, invoked: &Invocation, answer: &mut Answer, _now: Time) {
-        self.heard(process, invoked, answer);
     }
 
     /// Whether it has nothing more to send, which ends the stage before its time.
@@ -164,26 +143,20 @@ pub trait Generator: Send {
         None
     }
 
-    /// The think time and the continuation of a process after a [completion](Generator::heard).
+    /// The think time and the continuation of a process after a [completion](Generator::on_complete).
     /// Users of a scenario continue with their next step.
-    fn rest(&self, _process: u32) -> Continuation {
+    fn think_time(&self, _process: u32) -> Continuation {
         Continuation::default()
     }
 
     /// The operations to run before the load begins.
-    fn first(&self) -> Vec<Invocation> {
+    fn initial_operations(&self) -> Vec<Invocation> {
         Vec::new()
     }
 
     /// The steps of its scenarios, in the order of their keys, if it has any.
     fn steps(&self) -> Vec<StepName> {
-        Vec::new()
-    }
-
-    /// The maximum number of concurrent users that have data rows of their own, and the name of the
-    /// data that limits it.
-    fn most_users(&self) -> Option<(usize, String)> {
-        None
+        self.sessions().map(Sessions::step_names).unwrap_or_default()
     }
 
     /// Partitions the unshared data rows among load agents and threads: this generator keeps the
@@ -193,120 +166,6 @@ pub trait Generator: Send {
     /// Its copies for parallel load threads, if it has any; see [`Shards`](crate::Shards).
     fn shards(&mut self) -> &mut [Box<dyn Generator>] {
         &mut []
-    }
-}
-
-impl<G: Generator + ?Sized> Generator for Box<G> {
-    fn request(&mut self, index: u64) -> Request {
-        (**self).request(index)
-    }
-
-    fn value_sizes(&self) -> Vec<u32> {
-        (**self).value_sizes()
-    }
-
-    fn asks(&self, function: Function) -> bool {
-        (**self).asks(function)
-    }
-
-    fn final_reads(&self) -> Vec<Request> {
-        (**self).final_reads()
-    }
-
-    fn invocation(&mut self, index: u64, process: u32) -> Invocation {
-        (**self).invocation(index, process)
-    }
-
-    fn last(&self) -> Vec<Invocation> {
-        (**self).last()
-    }
-
-    fn follow_up(&self, read: &Invocation, answer: &Answer) -> Option<Invocation> {
-        (**self).follow_up(read, answer)
-    }
-
-    fn probe(&mut self, access: Access, index: u64, process: u32) -> Option<Invocation> {
-        (**self).probe(access, index, process)
-    }
-
-    fn preload(&self) -> u64 {
-        (**self).preload()
-    }
-
-    fn schedules_step(&self, step: usize) -> bool {
-        (**self).schedules_step(step)
-    }
-
-    fn model(&self) -> Option<&'static str> {
-        (**self).model()
-    }
-
-    fn arrivals(&self) -> Option<Arrivals> {
-        (**self).arrivals()
-    }
-
-    fn burst(&self) -> u64 {
-        (**self).burst()
-    }
-
-    fn listens(&self) -> bool {
-        (**self).listens()
-    }
-
-    fn can_skip(&self) -> bool {
-        (**self).can_skip()
-    }
-
-    fn needs_client_program(&self) -> Option<&'static str> {
-        (**self).needs_client_program()
-    }
-
-    fn setup_value(&self) -> Datum {
-        (**self).setup_value()
-    }
-
-    fn heard(&mut self, process: u32, invoked: &Invocation, answer: &Answer) {
-        (**self).heard(process, invoked, answer);
-    }
-
-    fn prepare(&mut self, index: u64, process: u32, due: Time) -> Option<Continuation> {
-        (**self).prepare(index, process, due)
-    }
-
-    fn complete(&mut self, process: u32, invoked: &Invocation, answer: &mut Answer, now: Time) {
-        (**self).complete(process, invoked, answer, now);
-    }
-
-    fn sessions(&self) -> Option<&Sessions> {
-        (**self).sessions()
-    }
-
-    fn sessions_mut(&mut self) -> Option<&mut Sessions> {
-        (**self).sessions_mut()
-    }
-
-    fn rest(&self, process: u32) -> Continuation {
-        (**self).rest(process)
-    }
-
-    fn first(&self) -> Vec<Invocation> {
-        (**self).first()
-    }
-
-    fn steps(&self) -> Vec<StepName> {
-        (**self).steps()
-    }
-
-    fn most_users(&self) -> Option<(usize, String)> {
-        (**self).most_users()
-    }
-
-    fn keep_rows(&mut self, first: usize, of: usize) {
-        (**self).keep_rows(first, of);
-    }
-
-    fn shards(&mut self) -> &mut [Box<dyn Generator>] {
-        (**self).shards()
     }
 }
 
@@ -330,9 +189,9 @@ impl WrittenKeys {
     }
 
     /// A read of each written key, in order.
-    pub(crate) fn reads(&self) -> Vec<Request> {
+    pub(crate) fn reads(&self) -> Vec<Invocation> {
         let keys =
             (0..self.words.len() as u32 * 64).filter(|&key| self.words[key as usize / 64] >> (key % 64) & 1 == 1);
-        keys.map(Request::read).collect()
+        keys.map(|key| Request::read(key).into()).collect()
     }
 }

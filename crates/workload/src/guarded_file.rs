@@ -12,6 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base::Time;
 use history::{Answer, Datum, ErrorKind, Function, Invocation, Outcome};
 
 use crate::choice::{Choice, keys_field, value};
@@ -92,7 +93,7 @@ impl Generator for GuardedFileGenerator {
         }
     }
 
-    fn last(&self) -> Vec<Invocation> {
+    fn final_reads(&self) -> Vec<Invocation> {
         self.written.iter().map(|file| Invocation::new("guarded-file", Function::Read, *file, Datum::Nil)).collect()
     }
 
@@ -100,7 +101,7 @@ impl Generator for GuardedFileGenerator {
         true
     }
 
-    fn heard(&mut self, process: u32, invoked: &Invocation, answer: &Answer) {
+    fn on_complete(&mut self, process: u32, invoked: &Invocation, answer: &mut Answer, _now: Option<Time>) {
         let refused = answer.completion.error == ErrorKind::Precondition;
         match (invoked.request.function, answer.completion.outcome) {
             (_, Outcome::Info) => {

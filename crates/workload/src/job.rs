@@ -29,11 +29,11 @@ impl Generator for JobGenerator {
         submit(&format!("job-{}", index + 1))
     }
 
-    fn first(&self) -> Vec<Invocation> {
+    fn initial_operations(&self) -> Vec<Invocation> {
         vec![submit(BASELINE)]
     }
 
-    fn last(&self) -> Vec<Invocation> {
+    fn final_reads(&self) -> Vec<Invocation> {
         vec![submit("final")]
     }
 }

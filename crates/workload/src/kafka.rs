@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use base::Seed;
+use base::{Seed, Time};
 use history::{Answer, Datum, Function, Invocation};
 use plan::reference::field;
 use plan::{Share, Size, Table};
@@ -231,7 +231,7 @@ impl Generator for KafkaGenerator {
         }
     }
 
-    fn last(&self) -> Vec<Invocation> {
+    fn final_reads(&self) -> Vec<Invocation> {
         self.choice.keys().map(|log| self.poll_from(log, 0)).collect()
     }
 
@@ -269,7 +269,7 @@ impl Generator for KafkaGenerator {
         Datum::list(self.choice.keys().map(Datum::from))
     }
 
-    fn heard(&mut self, process: u32, invoked: &Invocation, answer: &Answer) {
+    fn on_complete(&mut self, process: u32, invoked: &Invocation, answer: &mut Answer, _now: Option<Time>) {
         let function = invoked.request.function;
         if !answer.is_ok() {
             // The consumer may have moved, or goes on as another process of the history.

@@ -28,7 +28,7 @@ impl Mix {
     }
 
     /// Whether a function has a share.
-    pub fn asks(&self, function: Function) -> bool {
+    pub fn invokes(&self, function: Function) -> bool {
         match function {
             Function::Read => self.read > 0.0,
             Function::Write => self.write > 0.0,
@@ -135,7 +135,7 @@ mod tests {
         assert_eq!(count(Mix::new(Seed(2), 0.0, 0.0, 1.0)), [0, 0, 100_000]);
         assert_eq!(count(Mix::new(Seed(2), 0.0, 0.0, 0.0)), [100_000, 0, 0]);
         let functions = [Function::Read, Function::Write, Function::Cas];
-        let asked = |read, write, cas| functions.map(|function| Mix::new(Seed(2), read, write, cas).asks(function));
+        let asked = |read, write, cas| functions.map(|function| Mix::new(Seed(2), read, write, cas).invokes(function));
         assert_eq!(asked(0.7, 0.3, 0.0), [true, true, false]);
         assert_eq!(asked(0.0, 1.0, 0.0), [false, true, false]);
         assert_eq!(asked(0.0, 0.9, 0.1), [false, true, true]);

@@ -7,7 +7,7 @@
 //! the checker searches for an order of such a key.
 
 use base::Seed;
-use history::{Function, NIL, Request};
+use history::{Function, Invocation, NIL, Request};
 use plan::{EffectivePlan, Table};
 
 use crate::generator::WrittenKeys;
@@ -101,9 +101,7 @@ impl Register {
         let number = self.values.number(index);
         Request { size: self.values.size(number), ..Request::write(key, number) }
     }
-}
 
-impl Generator for Register {
     fn request(&mut self, index: u64) -> Request {
         let key = self.keys.key(index);
         match self.mix.function(index) {
@@ -114,16 +112,22 @@ impl Generator for Register {
             }
         }
     }
+}
+
+impl Generator for Register {
+    fn invocation(&mut self, index: u64, _process: u32) -> Invocation {
+        self.request(index).into()
+    }
 
     fn value_sizes(&self) -> Vec<u32> {
         self.values.sizes.clone()
     }
 
-    fn asks(&self, function: Function) -> bool {
-        self.mix.asks(function)
+    fn invokes(&self, function: Function) -> bool {
+        self.mix.invokes(function)
     }
 
-    fn final_reads(&self) -> Vec<Request> {
+    fn final_reads(&self) -> Vec<Invocation> {
         self.touched.reads()
     }
 }
@@ -154,7 +158,7 @@ mod tests {
         let values: BTreeSet<u64> = writes.iter().map(|r| r.argument).collect();
         assert_eq!(values.len(), writes.len());
         let written: BTreeSet<u32> = writes.iter().map(|r| r.key).collect();
-        let read: Vec<u32> = workload.final_reads().iter().map(|r| r.key).collect();
+        let read: Vec<u32> = workload.final_reads().iter().map(|read| read.request.key).collect();
         assert_eq!(read, written.into_iter().collect::<Vec<_>>());
     }
 }

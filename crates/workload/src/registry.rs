@@ -95,6 +95,11 @@ impl Workload {
         self.object == watch::WATCH.object
     }
 
+    /// Whether it checks its own operations while it runs, and records its findings in the history.
+    pub fn records_findings(&self) -> bool {
+        self.name == api::API.name
+    }
+
     /// Whether the user's own program declares its operations, and checks them.
     pub fn is_custom(&self) -> bool {
         self.name == custom::CUSTOM.name
@@ -102,7 +107,7 @@ impl Workload {
 
     /// How many accounts its generator uses; 0 unless its object is a bank.
     pub fn accounts(&self, generator: &dyn Generator) -> usize {
-        let final_reads = if self.object == bank::BANK.object { generator.last() } else { Vec::new() };
+        let final_reads = if self.object == bank::BANK.object { generator.final_reads() } else { Vec::new() };
         final_reads.first().map_or(0, |read| read.body.items().len())
     }
 

@@ -53,7 +53,7 @@ impl Generator for SetGenerator {
         }
     }
 
-    fn last(&self) -> Vec<Invocation> {
+    fn final_reads(&self) -> Vec<Invocation> {
         self.choice.keys().map(|key| Invocation::new("set", Function::Read, key, Datum::Nil)).collect()
     }
 

@@ -7,7 +7,7 @@ use base::Time;
 use history::{Answer, Function, Invocation, Request};
 
 use crate::scenario::Sessions;
-use crate::{Access, Arrivals, Continuation, Generator, StepName};
+use crate::{Access, Arrivals, Continuation, Generator};
 
 /// One workload for several threads: an identical generator for each.
 ///
@@ -29,28 +29,24 @@ impl Shards {
 }
 
 impl Generator for Shards {
-    fn request(&mut self, index: u64) -> Request {
-        self.all[0].request(index)
+    fn unsent_request(&mut self, index: u64) -> Request {
+        self.all[0].unsent_request(index)
     }
 
     fn value_sizes(&self) -> Vec<u32> {
         self.all[0].value_sizes()
     }
 
-    fn asks(&self, function: Function) -> bool {
-        self.all[0].asks(function)
-    }
-
-    fn final_reads(&self) -> Vec<Request> {
-        distinct(self.all.iter().flat_map(|shard| shard.final_reads()))
+    fn invokes(&self, function: Function) -> bool {
+        self.all[0].invokes(function)
     }
 
     fn invocation(&mut self, index: u64, process: u32) -> Invocation {
         self.all[0].invocation(index, process)
     }
 
-    fn last(&self) -> Vec<Invocation> {
-        distinct(self.all.iter().flat_map(|shard| shard.last()))
+    fn final_reads(&self) -> Vec<Invocation> {
+        distinct(self.all.iter().flat_map(|shard| shard.final_reads()))
     }
 
     fn follow_up(&self, read: &Invocation, answer: &Answer) -> Option<Invocation> {
@@ -63,10 +59,6 @@ impl Generator for Shards {
 
     fn preload(&self) -> u64 {
         self.all[0].preload()
-    }
-
-    fn schedules_step(&self, step: usize) -> bool {
-        self.all[0].schedules_step(step)
     }
 
     fn model(&self) -> Option<&'static str> {
@@ -97,16 +89,12 @@ impl Generator for Shards {
         self.all[0].setup_value()
     }
 
-    fn heard(&mut self, process: u32, invoked: &Invocation, answer: &Answer) {
-        self.all[0].heard(process, invoked, answer);
-    }
-
     fn prepare(&mut self, index: u64, process: u32, due: Time) -> Option<Continuation> {
         self.all[0].prepare(index, process, due)
     }
 
-    fn complete(&mut self, process: u32, invoked: &Invocation, answer: &mut Answer, now: Time) {
-        self.all[0].complete(process, invoked, answer, now);
+    fn on_complete(&mut self, process: u32, invoked: &Invocation, answer: &mut Answer, now: Option<Time>) {
+        self.all[0].on_complete(process, invoked, answer, now);
     }
 
     fn sessions(&self) -> Option<&Sessions> {
@@ -117,20 +105,12 @@ impl Generator for Shards {
         self.all[0].sessions_mut()
     }
 
-    fn rest(&self, process: u32) -> Continuation {
-        self.all[0].rest(process)
+    fn think_time(&self, process: u32) -> Continuation {
+        self.all[0].think_time(process)
     }
 
-    fn first(&self) -> Vec<Invocation> {
-        self.all[0].first()
-    }
-
-    fn steps(&self) -> Vec<StepName> {
-        self.all[0].steps()
-    }
-
-    fn most_users(&self) -> Option<(usize, String)> {
-        self.all[0].most_users()
+    fn initial_operations(&self) -> Vec<Invocation> {
+        self.all[0].initial_operations()
     }
 
     fn keep_rows(&mut self, first: usize, of: usize) {
@@ -161,11 +141,11 @@ mod tests {
         let make = || -> Box<dyn Generator> { Box::new(Register::new(Seed(1), &Options::default())) };
         let (mut whole, mut shards) = (make(), Shards::new(make(), [make()]));
         for index in 0..100 {
-            let asked = shards.shards()[index as usize % 2].request(index);
-            assert_eq!(asked, whole.request(index));
+            let asked = shards.shards()[index as usize % 2].invocation(index, 0);
+            assert_eq!(asked, whole.invocation(index, 0));
         }
-        let sorted = |mut reads: Vec<Request>| {
-            reads.sort_by_key(|read| read.key);
+        let sorted = |mut reads: Vec<Invocation>| {
+            reads.sort_by_key(|read| read.request.key);
             reads
         };
         assert_eq!(sorted(shards.final_reads()), whole.final_reads());

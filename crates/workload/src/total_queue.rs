@@ -36,7 +36,7 @@ impl Generator for TotalQueueGenerator {
         }
     }
 
-    fn last(&self) -> Vec<Invocation> {
+    fn final_reads(&self) -> Vec<Invocation> {
         self.choice.keys().map(|key| Invocation::new("queue", Function::Drain, key, Datum::Nil)).collect()
     }
 }

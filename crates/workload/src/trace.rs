@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use history::{Function, Request};
+use history::{Function, Invocation, Request};
 use plan::Table;
 use plan::reference::field;
 
@@ -87,9 +87,7 @@ impl Trace {
             touched: WrittenKeys::default(),
         })
     }
-}
 
-impl Generator for Trace {
     fn request(&mut self, index: u64) -> Request {
         let request = self.requests[(index % self.requests.len() as u64) as usize];
         if request.function == Function::Read {
@@ -98,16 +96,22 @@ impl Generator for Trace {
         self.touched.insert(request.key);
         Request { argument: index + 1, ..request }
     }
+}
+
+impl Generator for Trace {
+    fn invocation(&mut self, index: u64, _process: u32) -> Invocation {
+        self.request(index).into()
+    }
 
     fn value_sizes(&self) -> Vec<u32> {
         self.requests.iter().map(|request| request.size).collect()
     }
 
-    fn asks(&self, function: Function) -> bool {
+    fn invokes(&self, function: Function) -> bool {
         self.requests.iter().any(|request| request.function == function)
     }
 
-    fn final_reads(&self) -> Vec<Request> {
+    fn final_reads(&self) -> Vec<Invocation> {
         self.touched.reads()
     }
 

@@ -87,7 +87,7 @@ impl Generator for Transactions {
     }
 
     /// Reads of all keys that were ever live, in batches.
-    fn last(&self) -> Vec<Invocation> {
+    fn final_reads(&self) -> Vec<Invocation> {
         let keys_of_slot = |slot: u64| {
             let key_count = self.generated.checked_sub(1).map_or(0, |last| self.key(slot, last) / self.keys as i64 + 1);
             (0..key_count).map(move |generation| generation * self.keys as i64 + slot as i64)

@@ -25,7 +25,7 @@ impl Generator for UniqueIdsGenerator {
         Invocation::new("ids", Function::Generate, 0, Datum::Nil)
     }
 
-    fn last(&self) -> Vec<Invocation> {
+    fn final_reads(&self) -> Vec<Invocation> {
         vec![Invocation::new("ids", Function::Generate, 0, Datum::Nil)]
     }
 }

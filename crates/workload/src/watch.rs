@@ -12,7 +12,7 @@
 
 use std::collections::BTreeMap;
 
-use base::Seed;
+use base::{Seed, Time};
 use history::{Answer, Datum, Function, Invocation};
 use plan::Table;
 use plan::reference::field;
@@ -74,7 +74,7 @@ impl Generator for WatchGenerator {
         unpadded(Function::Write, key, if is_delete { Datum::Nil } else { value(index) })
     }
 
-    fn last(&self) -> Vec<Invocation> {
+    fn final_reads(&self) -> Vec<Invocation> {
         self.choice.keys().map(|key| poll(key, FIRST_REVISION)).collect()
     }
 
@@ -88,7 +88,7 @@ impl Generator for WatchGenerator {
         true
     }
 
-    fn heard(&mut self, process: u32, invoked: &Invocation, answer: &Answer) {
+    fn on_complete(&mut self, process: u32, invoked: &Invocation, answer: &mut Answer, _now: Option<Time>) {
         if !answer.is_ok() {
             return;
         }
@@ -142,7 +142,7 @@ mod tests {
         let mut generator = only_polls();
         for (result, next) in [("[[2,7],[4,null]]", 5), ("[]", 5), (r#"{"compacted":9}"#, 9)] {
             let invoked = generator.invocation(0, 3);
-            generator.heard(3, &invoked, &answer(result));
+            generator.on_complete(3, &invoked, &mut answer(result), None);
             assert_eq!(generator.invocation(0, 3), poll(0, next));
         }
         assert_eq!(generator.invocation(0, 4), poll(0, 1));
@@ -151,7 +151,7 @@ mod tests {
     #[test]
     fn final_polls_go_on_until_the_last_acknowledged_revision() {
         let mut generator = only_polls();
-        generator.heard(0, &Invocation::new("watch", Function::Write, 0, 7i64), &answer("[5,7]"));
+        generator.on_complete(0, &Invocation::new("watch", Function::Write, 0, 7i64), &mut answer("[5,7]"), None);
         let next = |result| generator.follow_up(&poll(0, 1), &answer(result));
         assert_eq!(next("[]"), Some(poll(0, 1)));
         assert_eq!(next(r#"{"compacted":5}"#), Some(poll(0, 5)));

@@ -21,7 +21,7 @@ pub mod scans;
 
 use std::collections::BTreeMap;
 
-use base::{Seed, mix};
+use base::{Seed, Time, mix};
 use history::{Answer, Function, Invocation, Outcome, Request};
 use plan::Table;
 use plan::reference::field;
@@ -142,9 +142,7 @@ impl Ycsb {
     fn word(&self, index: u64) -> u64 {
         mix(self.seed, index)
     }
-}
 
-impl Generator for Ycsb {
     fn request(&mut self, index: u64) -> Request {
         let Some(since_preload) = index.checked_sub(self.preload_count) else { return self.write(index as u32, index) };
         let word = self.word(index);
@@ -155,16 +153,18 @@ impl Generator for Ycsb {
             _ => Request::read(key),
         }
     }
+}
 
+impl Generator for Ycsb {
     fn value_sizes(&self) -> Vec<u32> {
         vec![self.value_size]
     }
 
-    fn asks(&self, function: Function) -> bool {
+    fn invokes(&self, function: Function) -> bool {
         function == Function::Read || self.preload_count > 0 || self.mix != YcsbMix::Updates(0.0)
     }
 
-    fn final_reads(&self) -> Vec<Request> {
+    fn final_reads(&self) -> Vec<Invocation> {
         self.touched.reads()
     }
 
@@ -173,6 +173,11 @@ impl Generator for Ycsb {
             Some(key) => self.write(key, index).into(),
             None => self.request(index).into(),
         }
+    }
+
+    /// Leaves the pending writes to their processes.
+    fn unsent_request(&mut self, index: u64) -> Request {
+        self.request(index)
     }
 
     fn probe(&mut self, access: Access, index: u64, _process: u32) -> Option<Invocation> {
@@ -192,7 +197,7 @@ impl Generator for Ycsb {
     }
 
     /// Half of the successful reads start a read-modify-write.
-    fn heard(&mut self, process: u32, invoked: &Invocation, answer: &Answer) {
+    fn on_complete(&mut self, process: u32, invoked: &Invocation, answer: &mut Answer, _now: Option<Time>) {
         let key = invoked.request.key;
         // A load agent may have generated the write, so note its key for the final reads.
         if invoked.request.function == Function::Write {
@@ -233,7 +238,7 @@ mod tests {
             counts[usize::from(invocation.request.function == Function::Write)] += 1;
             *keys.entry(invocation.request.key).or_default() += 1;
             if workload.listens() {
-                workload.heard((index % 7) as u32, &invocation, &Completion::ok(1).into());
+                workload.on_complete((index % 7) as u32, &invocation, &mut Completion::ok(1).into(), None);
             }
         }
         (counts[0] / 200, counts[1] / 200, keys.values().max().expect("asked") / 200)
@@ -276,7 +281,7 @@ mod tests {
         let mut pairs = 0;
         for index in 0..1000 {
             let invoked = workload.invocation(index, 4);
-            workload.heard(4, &invoked, &Completion::ok(1).into());
+            workload.on_complete(4, &invoked, &mut Completion::ok(1).into(), None);
             if let Some(key) = workload.pending_writes.get(&4).copied() {
                 let next = workload.invocation(1000 + index, 4).request;
                 assert_eq!((next.function, next.key), (Function::Write, key));

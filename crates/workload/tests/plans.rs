@@ -19,7 +19,7 @@ fn check(text: &str, expected: Expect) {
         Ok(()) => {
             let (workload, mut generator) = workload.expect("nothing is wrong");
             let mut counts = [0; Function::OF_REGISTERS.len()];
-            (0..1000).for_each(|i| counts[generator.request(i).function as usize] += 1);
+            (0..1000).for_each(|i| counts[generator.invocation(i, 0).request.function as usize] += 1);
             let said = format!("{} {counts:?} {:?}\n{}", workload.name, profile.unwrap(), document.effective());
             expected.assert_eq(&said);
         }

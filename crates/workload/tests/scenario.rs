@@ -60,8 +60,8 @@ fn a_user_goes_through_the_steps_with_its_values() {
     let log_in = users.invocation(7, 0);
     let kind = "Content-Type: application/x-www-form-urlencoded";
     assert_eq!(sent(&log_in), format!("POST | /login | {kind} | user=ann%40x.org&password=a%26b"));
-    users.heard(0, &log_in, &answer(r#"{"took": {"token": "t \"1\""}}"#));
-    let rest = users.rest(0);
+    users.on_complete(0, &log_in, &mut answer(r#"{"took": {"token": "t \"1\""}}"#), None);
+    let rest = users.think_time(0);
     assert_eq!((rest.then, rest.pause.as_millis()), (Some(7), 10));
     let pay = users.invocation(7, 0);
     let unique: u32 = sent(&pay).rsplit([' ', '}']).nth(1).and_then(|number| number.parse().ok()).expect("a number");
@@ -78,8 +78,8 @@ fn a_user_goes_through_the_steps_with_its_values() {
     );
     let means = r#"[{"object":"bank","function":"withdraw","account":"ann@x.org","amount":5}]"#;
     assert_eq!(pay.body.get("means").map(Datum::to_string).as_deref(), Some(means));
-    users.heard(0, &pay, &Completion::ok(history::NIL).into());
-    assert_eq!(users.rest(0).then, None, "the last step");
+    users.on_complete(0, &pay, &mut Completion::ok(history::NIL).into(), None);
+    assert_eq!(users.think_time(0).then, None, "the last step");
 }
 
 #[test]
@@ -91,9 +91,9 @@ fn a_scenario_ends_with_an_answer_that_lacks_something_and_its_row_is_free_again
     };
     let first = [users.invocation(1, 0), users.invocation(2, 1)];
     assert_eq!(first.each_ref().map(row), ["ann%40x.org", "ben%40x.org"], "one user at a time");
-    users.heard(0, &first[0], &answer(r#"{"wrong": "there is no value at `/token`"}"#));
-    assert_eq!(users.rest(0).then, None);
-    users.heard(1, &first[1], &Completion::info(ErrorKind::Timeout).into());
+    users.on_complete(0, &first[0], &mut answer(r#"{"wrong": "there is no value at `/token`"}"#), None);
+    assert_eq!(users.think_time(0).then, None);
+    users.on_complete(1, &first[1], &mut Completion::info(ErrorKind::Timeout).into(), None);
     assert_eq!([users.invocation(3, 1), users.invocation(4, 0)].each_ref().map(row), ["ann%40x.org", "ben%40x.org"]);
 }
 
@@ -121,10 +121,10 @@ means = { function = "read", account = "{customers.email}", value = "{money}" }
     (0..4000).for_each(|index| *counts.entry(sent(&users.invocation(index, 0))).or_default() += 1);
     assert!(counts["GET | /a |  | "].abs_diff(3000) < 150, "{counts:?}");
     assert_eq!(
-        users.first().iter().map(sent).collect::<Vec<_>>(),
+        users.initial_operations().iter().map(sent).collect::<Vec<_>>(),
         ["GET | /ann%40x.org |  | ", "GET | /ben%40x.org |  | "]
     );
-    assert_eq!(users.last().len(), 2);
+    assert_eq!(users.final_reads().len(), 2);
 }
 
 fn check(text: &str, expected: Expect) {
@@ -296,8 +296,8 @@ fn walk(plan: &str, iterations: u64, respond: impl Fn(&str) -> Answer) -> String
         let rest = users.prepare(index, 0, Time::ZERO).unwrap_or_else(|| {
             let invoked = users.invocation(index, 0);
             lines.push(sent(&invoked).trim_end_matches([' ', '|']).to_string());
-            users.heard(0, &invoked, &respond(&sent(&invoked)));
-            users.rest(0)
+            users.on_complete(0, &invoked, &mut respond(&sent(&invoked)), None);
+            users.think_time(0)
         });
         lines.extend((!rest.pause.is_zero()).then(|| format!("pause {:?}", rest.pause)));
         index += u64::from(rest.then.is_none());
@@ -506,8 +506,8 @@ fn a_step_with_pacing_waits_for_the_rest_of_its_interval() {
     assert_eq!(users.prepare(0, 0, Time::ZERO), None);
     for (done, pause) in [(2, 3), (11, 0)] {
         let invoked = users.invocation(0, 0);
-        users.complete(0, &invoked, &mut answer("null"), Time(done * 1_000_000_000));
-        assert_eq!(users.rest(0).pause.as_secs(), pause);
+        users.on_complete(0, &invoked, &mut answer("null"), Some(Time(done * 1_000_000_000)));
+        assert_eq!(users.think_time(0).pause.as_secs(), pause);
     }
 }
 
@@ -521,8 +521,8 @@ fn a_shared_pacing_grows_with_the_users_that_run() {
         users.sessions_mut().unwrap().set_running(0, 3, 7);
         assert_eq!(users.prepare(0, 0, Time::ZERO), None);
         let invoked = users.invocation(0, 0);
-        users.complete(0, &invoked, &mut answer("null"), Time::ZERO);
-        assert_eq!(users.rest(0).pause.as_secs(), pause);
+        users.on_complete(0, &invoked, &mut answer("null"), Some(Time::ZERO));
+        assert_eq!(users.think_time(0).pause.as_secs(), pause);
     }
 }
 
@@ -564,8 +564,13 @@ fn pacing_leaves_a_pause_for_what_the_iteration_did_not_use() {
     for (index, (due, done, pause)) in (0..).zip([(0, 3, 7), (10, 22, 1), (15, 25, 8)]) {
         assert_eq!(users.prepare(index, 0, Time(due * 1_000_000_000)), None);
         let invoked = users.invocation(index, 0);
-        users.complete(0, &invoked, &mut Completion::fail(ErrorKind::Other).into(), Time(done * 1_000_000_000));
-        assert_eq!(users.rest(0).pause.as_secs(), pause);
+        users.on_complete(
+            0,
+            &invoked,
+            &mut Completion::fail(ErrorKind::Other).into(),
+            Some(Time(done * 1_000_000_000)),
+        );
+        assert_eq!(users.think_time(0).pause.as_secs(), pause);
     }
 }
 
@@ -577,8 +582,8 @@ fn a_failed_check_ends_the_iteration_only_if_the_plan_says_so() {
         let mut users = read(&format!("[[workload.scenario]]\nname = 'a'\n{setting}\n{steps}")).unwrap();
         let (first, mut failed) = (users.invocation(0, 0), answer("{}"));
         failed.completion.error = ErrorKind::Unexpected;
-        users.heard(0, &first, &failed);
-        assert_eq!(users.rest(0).then.is_some(), goes_on);
+        users.on_complete(0, &first, &mut failed.clone(), None);
+        assert_eq!(users.think_time(0).then.is_some(), goes_on);
     }
 }
 
@@ -590,7 +595,7 @@ fn a_step_without_a_response_sets_its_defaults_only_if_the_plan_says_so() {
         let mut users =
             read(&format!("[[workload.scenario]]\non_error = 'continue'\ntake_on_error = {takes}\n{steps}")).unwrap();
         let first = users.invocation(0, 0);
-        users.heard(0, &first, &Completion::fail(ErrorKind::Other).into());
+        users.on_complete(0, &first, &mut Completion::fail(ErrorKind::Other).into(), None);
         assert_eq!(users.invocation(0, 0).body.get("send").unwrap().items()[1].text(), Some(path));
     }
 }

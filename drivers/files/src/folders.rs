@@ -62,7 +62,7 @@ impl Deployment for Folders {
 
     fn missing(&self) -> Vec<MissingDependency> {
         let missing =
-            |folder| MissingDependency { what: format!("the folder `{folder}`"), way_out: "mount it first".into() };
+            |folder| MissingDependency { what: format!("the folder `{folder}`"), hint: "mount it first".into() };
         self.folders.iter().filter(|folder| !Path::new(folder).is_dir()).map(missing).collect()
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn command(bin: &Path, args: &[String]) -> (PathBuf, Vec<String>) {
 /// Why the program cannot start, if that can be seen beforehand.
 pub(super) fn missing(bin: &Path) -> Option<MissingDependency> {
     let shown = bin.display();
-    let missing = |what: String, hint: &str| Some(MissingDependency { what, way_out: hint.into() });
+    let missing = |what: String, hint: &str| Some(MissingDependency { what, hint: hint.into() });
     let Some(program) = find(bin).filter(|program| program.is_file()) else {
         let hint = "build it, or name another; a path counts from the folder where assize is started";
         return missing(format!("the program `{shown}`"), hint);

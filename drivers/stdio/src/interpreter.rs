@@ -46,7 +46,7 @@ impl PythonLookup {
     pub(crate) fn missing(&self) -> Vec<MissingDependency> {
         let Some(interpreter) = self.interpreter() else {
             let what = format!("program `{}`", self.python.as_deref().unwrap_or("python3"));
-            return vec![MissingDependency { what, way_out: MissingDependency::apt_hint("python3") }];
+            return vec![MissingDependency { what, hint: MissingDependency::apt_hint("python3") }];
         };
         Requirement::describe_missing(self.modules.iter().filter(|it| interpreter.missing_modules.contains(&it.name)))
     }

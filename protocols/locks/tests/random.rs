@@ -46,7 +46,7 @@ impl OperationGenerator for Processes {
         }
     }
 
-    fn heard(&mut self, client: u32, asked: &Invocation, answer: &Answer) {
+    fn on_complete(&mut self, client: u32, asked: &Invocation, answer: &Answer) {
         match (asked.request.function, answer.completion.outcome) {
             (_, Outcome::Info) => {
                 self.held.remove(&client);

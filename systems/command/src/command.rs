@@ -172,7 +172,7 @@ impl Deployment for CommandSystem {
         let user: Vec<_> = user
             .map(|name| MissingDependency {
                 what: format!("the user `{name}` of `system.user`"),
-                way_out: "install the package that makes it, or name another (`nobody` is everywhere)".to_string(),
+                hint: "install the package that makes it, or name another (`nobody` is everywhere)".to_string(),
             })
             .collect();
         let bin = self.bin.as_deref().filter(|bin| missing.is_empty() && !self.software.has_program(bin));

@@ -33,7 +33,7 @@ impl ComposeProgram {
         }
         find_program("docker-compose").map(|_| ComposeProgram::Standalone).ok_or_else(|| MissingDependency {
             what: "Compose (`docker compose` or `docker-compose`)".into(),
-            way_out: testbed::install(packages(&std::fs::read_to_string("/etc/os-release").unwrap_or_default())),
+            hint: testbed::install(packages(&std::fs::read_to_string("/etc/os-release").unwrap_or_default())),
         })
     }
 

@@ -79,7 +79,7 @@ pub(crate) fn attach(document: &mut Document) {
         Ok(program) => ComposeSource { program, ..source }.load(),
         // The plan can be read without Compose. Its run says what is missing.
         Err(_) if document.has("system.services") && document.has("system.endpoints") => return,
-        Err(missing) => Err(format!("{} is missing; {}", missing.what, missing.way_out)),
+        Err(missing) => Err(format!("{} is missing; {}", missing.what, missing.hint)),
     };
     // A load tries again while a database recovers, but the next line of a test does not.
     if let Ok(project) = &project

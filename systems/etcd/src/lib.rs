@@ -374,10 +374,7 @@ const MIN_VERSION: (u32, u32) = (3, 4);
 /// The dependencies of etcd that this machine lacks.
 pub fn missing() -> Vec<MissingDependency> {
     if find_program(PROGRAM).is_none() {
-        return vec![MissingDependency {
-            what: format!("program `{PROGRAM}`"),
-            way_out: testbed::install("etcd-server"),
-        }];
+        return vec![MissingDependency { what: format!("program `{PROGRAM}`"), hint: testbed::install("etcd-server") }];
     }
     too_old(PROGRAM).into_iter().collect()
 }
@@ -392,7 +389,7 @@ fn too_old(bin: &str) -> Option<MissingDependency> {
     let what =
         format!("etcd {major}.{minor} or newer (`{program}` is version {version}, which does not answer at `/v3`)");
     let hint = format!("{}, or put a newer one first on PATH", testbed::install("etcd-server"));
-    Some(MissingDependency { what, way_out: hint })
+    Some(MissingDependency { what, hint })
 }
 
 /// The version that the program prints: `3.4.23`.

@@ -136,12 +136,12 @@ impl OperationGenerator for GeneratorAdapter {
         self.0.invocation(index, client)
     }
 
-    fn heard(&mut self, client: u32, asked: &Invocation, answer: &Answer) {
-        self.0.heard(client, asked, answer);
+    fn on_complete(&mut self, client: u32, asked: &Invocation, answer: &Answer) {
+        self.0.on_complete(client, asked, &mut answer.clone(), None);
     }
 
-    fn last(&self) -> Vec<Invocation> {
-        self.0.last()
+    fn final_reads(&self) -> Vec<Invocation> {
+        self.0.final_reads()
     }
 }
 

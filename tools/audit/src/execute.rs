@@ -46,7 +46,7 @@ impl<'a> AuditRequest<'a> {
 /// If the run could not be carried out; findings are no error.
 pub fn execute(request: &AuditRequest<'_>, emit: &mut dyn FnMut(&Event)) -> Result<AuditReport, RunError> {
     let (plan, mut run_plan) = (request.plan, request.plan.with_client(&[])?);
-    run_plan.strict = request.strict;
+    run_plan.execution.strict = request.strict;
     let (mut outcomes, mut selected) = (Vec::new(), Vec::new());
     for check in CHECKS {
         match (check.select(plan), check.stage) {
@@ -103,7 +103,7 @@ struct Auditor<'a> {
 
 impl Backend for Auditor<'_> {
     fn run(&self, plan: &mut RunPlan, _stop: &Stop, journal: &mut Journal<'_>) -> Result<(), RunError> {
-        let network = match plan.testbed {
+        let network = match plan.backend.name {
             "namespaces" => Network::Namespaces,
             "auto" => Network::Auto,
             _ => Network::Loopback,
@@ -175,7 +175,7 @@ impl Auditor<'_> {
             operations: Operations::new(self.request.plan.with_client(&[])?),
             folder: journal.folder().clone(),
             epoch: journal.epoch(),
-            timeout: plan.client.timeout,
+            timeout: plan.load.client.timeout,
             progress: &self.progress,
             stop: self.request.stop,
             notes,

@@ -47,10 +47,10 @@ pub struct Operations {
 impl Operations {
     pub fn new(plan: RunPlan) -> Operations {
         Operations {
-            is_of_registers: plan.workload.is_of_registers(),
+            is_of_registers: plan.load.workload.is_of_registers(),
             functions: plan.system.driver.functions(),
             first_value: plan.seed.derive("audit").rng().within(1_000_000_000..=2_000_000_000),
-            generator: Mutex::new((plan.generator, 0)),
+            generator: Mutex::new((plan.load.generator, 0)),
         }
     }
 
@@ -72,7 +72,7 @@ impl Operations {
 
     /// The workload's setup operations.
     pub fn first(&self) -> Vec<Invocation> {
-        lock(&self.generator).0.first()
+        lock(&self.generator).0.initial_operations()
     }
 
     /// The reads whose answers show whether a write has taken effect.
@@ -80,7 +80,7 @@ impl Operations {
         if self.is_of_registers {
             return self.next(Action::Read, keys).into_iter().collect();
         }
-        lock(&self.generator).0.last().into_iter().take(MAX_STATE_READS).collect()
+        lock(&self.generator).0.final_reads().into_iter().take(MAX_STATE_READS).collect()
     }
 
     /// The reads that can observe this write. For a transaction, they read the keys that it used.

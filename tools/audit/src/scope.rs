@@ -104,7 +104,7 @@ pub fn check_endpoint_client(plan: &AuditPlan<'_>, run: &RunPlan) -> Result<(), 
     };
     let reason = match plan.texts.keys().find(without_key) {
         Some(setting) => format!("`{setting}` names no `{{key}}`"),
-        None if !run.generator.steps().is_empty() => "a scenario has no keys of its own".into(),
+        None if !run.load.generator.steps().is_empty() => "a scenario has no keys of its own".into(),
         None if !plan.has_standard_client() => "the clients are programs".into(),
         None => return Ok(()),
     };
@@ -118,11 +118,11 @@ pub fn is_attached(system: &System) -> bool {
 
 /// Refuses testbeds whose nodes an audit cannot observe.
 pub fn check_testbed(plan: &RunPlan) -> Result<(), RunError> {
-    if TESTBEDS.contains(&plan.testbed) && plan.system.transport() == sut::Transport::Sockets {
+    if TESTBEDS.contains(&plan.backend.name) && plan.system.transport() == sut::Transport::Sockets {
         return Ok(());
     }
     let hint = "it needs processes with sockets on this machine: `--set testbed=auto`";
-    Err(RunError::Unavailable(format!("an audit cannot run on testbed `{}`; {hint}", plan.testbed)))
+    Err(RunError::Unavailable(format!("an audit cannot run on testbed `{}`; {hint}", plan.backend.name)))
 }
 
 /// Refuses a client that would also connect to something that is no node of the plan.

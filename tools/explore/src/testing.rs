@@ -10,9 +10,9 @@ use crate::coverage::Coverage;
 use crate::coverage::failovers::{Outage, Takeover};
 use crate::drawing::DrawContext;
 use crate::kinds::KILL;
+use crate::search_run::{Outcome, SearchRun};
 use crate::space::BasePlan;
 use crate::strategies::StrategyKind;
-use crate::trial::{Outcome, Trial};
 
 /// The seed of the made-up runs.
 pub(crate) const WITNESS_SEED: u64 = 777;
@@ -30,8 +30,8 @@ impl DrySearch {
         DrySearch { plan, coverage: Coverage::default(), is_resumed: false }
     }
 
-    pub(crate) fn after(mut self, mut trial: Trial) -> DrySearch {
-        self.coverage.add(&mut trial, &self.plan);
+    pub(crate) fn after(mut self, mut run: SearchRun) -> DrySearch {
+        self.coverage.add(&mut run, &self.plan);
         self
     }
 
@@ -80,28 +80,38 @@ pub(crate) fn read(system: &str, more: &str) -> BasePlan {
 }
 
 /// `n2` has made its third rename at this millisecond of the load, or before the load.
-pub(crate) fn run_with_rename(at_ms: Option<u64>) -> Trial {
+pub(crate) fn run_with_rename(at_ms: Option<u64>) -> SearchRun {
     let point = serde_json::json!({
         "event": "rename", "matching": "^snapshot$", "following": "fsync new, unlink log", "count": 3,
         "samples": [{ "node": "n2", "nth": 3, "at_ms": at_ms }],
     });
-    Trial { points: vec![serde_json::from_value(point).unwrap()], ..passed_run() }
+    let mut run = passed_run();
+    run.reach.points = vec![serde_json::from_value(point).unwrap()];
+    run
 }
 
-pub(crate) fn run_with_threads(threads: usize) -> Trial {
-    Trial { threads, holdable_calls: ["syscall:write".into()].into(), ..passed_run() }
+pub(crate) fn run_with_threads(threads: usize) -> SearchRun {
+    let mut run = SearchRun { threads, ..passed_run() };
+    run.reach.holdable_calls = ["syscall:write".into()].into();
+    run
 }
 
-pub(crate) fn run_with_http_link() -> Trial {
+pub(crate) fn run_with_http_link() -> SearchRun {
     let links = BTreeSet::from([("n1".into(), "n2".into())]);
-    Trial { http_links: links.clone(), links, ..passed_run() }
+    let mut run = passed_run();
+    run.reach.http_links = links.clone();
+    run.reach.links = links;
+    run
 }
 
-pub(crate) fn run_with_outage(takeover: Takeover) -> Trial {
+pub(crate) fn run_with_outage(takeover: Takeover) -> SearchRun {
     let outage = Outage { kind: &KILL, takeover, catch_up_ms: None };
-    Trial { failovers: usize::from(outage.has_failover()), outages: vec![outage], ..passed_run() }
+    let mut run = passed_run();
+    run.effects.failovers = usize::from(outage.has_failover());
+    run.effects.outages = vec![outage];
+    run
 }
 
-pub(crate) fn passed_run() -> Trial {
-    Trial::new(Case { seed: WITNESS_SEED, ..Case::default() }, Outcome::Passed)
+pub(crate) fn passed_run() -> SearchRun {
+    SearchRun::new(Case { seed: WITNESS_SEED, ..Case::default() }, Outcome::Passed)
 }

@@ -92,7 +92,8 @@ impl Job {
                 }
                 let (plan, has_seed) = read_plan(name, &settings.set).map_err(|text| in_case(&text))?;
                 explicit_seed = explicit_seed.or(has_seed.then_some(plan.seed.0));
-                (job.testbed, job.exclusive, job.estimate) = (plan.testbed, !plan.virtual_time, estimate(&plan));
+                (job.testbed, job.exclusive, job.estimate) =
+                    (plan.backend.name, !plan.backend.virtual_time, estimate(&plan));
                 job.system.clone_from(&plan.system.info().name);
                 (job.effective, job.plan) = (plan.effective, Arc::new(plan.settings));
             }
@@ -227,9 +228,9 @@ fn read_plan(name: &str, set: &[Setting]) -> Result<(RunPlan, bool), String> {
 /// because budgets and shards use it to choose cases.
 fn estimate(plan: &RunPlan) -> Duration {
     let phases = plan.phases.total();
-    match plan.testbed {
+    match plan.backend.name {
         "simulated" => phases / 25 + Duration::from_millis(100),
-        _ if plan.virtual_time => phases / 2 + Duration::from_secs(2),
+        _ if plan.backend.virtual_time => phases / 2 + Duration::from_secs(2),
         _ => phases + Duration::from_secs(3),
     }
 }

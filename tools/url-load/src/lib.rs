@@ -405,8 +405,12 @@ fn stage<'a>(
 struct ConstantGenerator;
 
 impl Generator for ConstantGenerator {
-    fn request(&mut self, _index: u64) -> Request {
-        Request::read(0)
+    fn invocation(&mut self, _index: u64, _process: u32) -> Invocation {
+        Request::read(0).into()
+    }
+
+    fn final_reads(&self) -> Vec<Invocation> {
+        Vec::new()
     }
 }
 

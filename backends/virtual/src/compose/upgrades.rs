@@ -37,7 +37,7 @@ pub(super) fn prepare(
 ) -> Result<Vec<ServiceUpgrade>, RunError> {
     let (system, project) = compose_of(plan)?;
     let mut upgrades = Vec::new();
-    for fault in &plan.faults {
+    for fault in &plan.schedule.faults {
         let Some(image) = new_image(fault) else { continue };
         let targets = possible_targets(fault, plan.system.nodes());
         let names = Vec::from_iter(targets.iter().map(|node| &system.selection.nodes[node.index()]));

@@ -8,7 +8,7 @@ use fault::{EventKind, FaultSpec, Injection};
 use report::SkippedFault;
 use sut::{RunError, System};
 
-use crate::plan::RunPlan;
+use crate::plan::{PlannedBackend, RunPlan};
 
 /// Why a fault cannot be injected.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,21 +40,21 @@ pub fn leave_out(
 ) -> Result<Vec<SkippedFault>, RunError> {
     let support = FaultSupport::from_plan(plan);
     let mut left_out = Vec::new();
-    for injection in std::mem::take(&mut plan.faults) {
+    for injection in std::mem::take(&mut plan.schedule.faults) {
         match support.obstacle(&injection, || unsupported(&injection, plan)) {
             Some(Unsupported { reason, hint }) => left_out.push(SkippedFault {
                 id: injection.id,
                 kind: injection.spec.kind_name().to_string(),
                 target: injection.spec.target.to_string(),
                 why: reason,
-                way_out: hint,
+                hint,
             }),
-            None => plan.faults.push(injection),
+            None => plan.schedule.faults.push(injection),
         }
     }
-    if (plan.strict || plan.fault_policy.required) && !left_out.is_empty() {
+    if (plan.execution.strict || plan.schedule.fault_policy.required) && !left_out.is_empty() {
         let why = report::skipped::refusal_reasons(&left_out).join("\n");
-        let option = if plan.fault_policy.required { "faults.required" } else { "--strict" };
+        let option = if plan.schedule.fault_policy.required { "faults.required" } else { "--strict" };
         return Err(RunError::Unavailable(format!(
             "{why}\nnothing was started; without `{option}` the plan runs without them, and ends as `unknown`"
         )));
@@ -65,16 +65,12 @@ pub fn leave_out(
 /// What decides about a fault before its backend is asked.
 pub(crate) struct FaultSupport {
     pub system: System,
-    pub mechanisms: &'static [&'static fault::FaultKind],
-    pub virtual_time: bool,
-    pub has_remote_nodes: bool,
-    pub traces_programs: bool,
+    pub backend: PlannedBackend,
 }
 
 impl FaultSupport {
     pub fn from_plan(plan: &RunPlan) -> FaultSupport {
-        let RunPlan { mechanisms, virtual_time, has_remote_nodes, traces_programs, .. } = *plan;
-        FaultSupport { system: plan.system.clone(), mechanisms, virtual_time, has_remote_nodes, traces_programs }
+        FaultSupport { system: plan.system.clone(), backend: plan.backend }
     }
 
     /// Why a fault cannot be injected, if it cannot.
@@ -84,7 +80,7 @@ impl FaultSupport {
         ask_backend: impl FnOnce() -> Option<Unsupported>,
     ) -> Option<Unsupported> {
         let rejection = match injection.spec.effect.commands() {
-            Some(_) => self.virtual_time.then(|| {
+            Some(_) => self.backend.virtual_time.then(|| {
                 Unsupported::new("no command can reach nodes in virtual time", "use a built-in kind of fault")
             }),
             None => self.unsupported_by_plan(injection).or_else(ask_backend),
@@ -96,7 +92,7 @@ impl FaultSupport {
         let FaultSpec { kind, effect, .. } = &injection.spec;
         // A backend that can reset connections has the mechanism of all flows.
         let mechanism = if injection.spec.flows().is_some() { fault::RESET.name } else { kind.name };
-        if effect.mechanism().is_some() && self.mechanisms.iter().all(|supported| supported.name != mechanism) {
+        if effect.mechanism().is_some() && self.backend.mechanisms.iter().all(|supported| supported.name != mechanism) {
             return Some(Unsupported::new("this testbed has no mechanism for it", "choose another `testbed`"));
         }
         if kind.name == fault::ACTION.name && self.system.actions().is_empty() {
@@ -113,9 +109,9 @@ impl FaultSupport {
     fn unsupported_event(&self, injection: &Injection) -> Option<Unsupported> {
         let fault::Trigger { event, from_start, .. } = *injection.spec.trigger.as_ref()?;
         let starts_processes = matches!(self.system.info().launch, sut::Launch::Processes { .. });
-        let has_live_logs = starts_processes && !self.has_remote_nodes && !self.virtual_time;
+        let has_live_logs = starts_processes && !self.backend.has_remote_nodes && !self.backend.virtual_time;
         let reason = match event {
-            _ if self.traces_programs => return None,
+            _ if self.backend.traces_programs => return None,
             _ if from_start => "events before the load are seen only in virtual time",
             EventKind::Log if !has_live_logs => "the logs of these nodes cannot be read while they run",
             EventKind::Call => "a call is an event only in virtual time",

@@ -73,7 +73,7 @@ impl<'a> Journal<'a> {
             versions,
             machine: machine::describe(),
             started_unix: unix.as_secs(),
-            closed_loop: matches!(plan.profile, workload::Profile::Closed { .. }),
+            closed_loop: matches!(plan.load.profile, workload::Profile::Closed { .. }),
             load_length_ns: plan.phases.load.as_nanos() as u64,
             ..RunRecord::default()
         };
@@ -81,7 +81,7 @@ impl<'a> Journal<'a> {
         let (events, faults) = (folder.append("events.jsonl")?, folder.append("faults.jsonl")?);
         let metrics = Metrics::default();
         let (in_force, violations, epoch) = (Vec::new(), 0, Instant::now());
-        let admin = if plan.admin.is_empty() { None } else { Some(folder.append("admin.jsonl")?) };
+        let admin = if plan.schedule.admin.is_empty() { None } else { Some(folder.append("admin.jsonl")?) };
         let virtual_now = None;
         Ok(Journal {
             folder,
@@ -94,9 +94,9 @@ impl<'a> Journal<'a> {
             node_warnings: Vec::new(),
             violations,
             has_script: plan.system.driver_properties().has_script,
-            ends_by_count: crate::plan::ends_by_count(&plan.shape, Some(&*plan.generator)),
-            has_load: plan.has_load,
-            meter: plan.meter.clone(),
+            ends_by_count: crate::plan::ends_by_count(&plan.load.shape, Some(&*plan.load.generator)),
+            has_load: plan.load.is_sent,
+            meter: plan.execution.meter.clone(),
             on_event,
             epoch,
             virtual_now,
@@ -149,7 +149,7 @@ impl<'a> Journal<'a> {
             nodes: plan.system.nodes(),
             seconds: plan.phases.total().as_secs_f64(),
         })?;
-        let regions = plan.regions.as_ref().map(|regions| format!("regions: {regions}"));
+        let regions = plan.schedule.regions.as_ref().map(|regions| format!("regions: {regions}"));
         let early_stop = plan.early_stop_warning();
         for note in notes.iter().chain(&regions).chain(&plan.warnings).chain(&early_stop) {
             self.note(note.clone())?;

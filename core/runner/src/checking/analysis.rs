@@ -169,9 +169,9 @@ impl StoredRun {
         let plan = folder.file("plan.toml");
         let plan_text = std::fs::read_to_string(&plan).map_err(|error| base::io_error::at(&plan, error))?;
         let mut plan = registry.read_stored_plan(&plan_text)?;
-        plan.optional_faults = folder.read_lines(OPTIONAL_FAULTS_FILE);
+        plan.schedule.optional_faults = folder.read_lines(OPTIONAL_FAULTS_FILE);
         let checker = HistoryChecker::from_plan(&plan).for_run(folder.path());
-        let steps = plan.generator.steps();
+        let steps = plan.load.generator.steps();
         let names = plan.system.use_node_names();
         let history = match record.complete || folder.has_history() {
             true => History::open(folder.path()).map_err(history_error)?,
@@ -220,10 +220,10 @@ impl StoredRun {
     fn results(&self, cached_report: Option<&check::Report>) -> Result<RunResults, RunError> {
         let mut results = self.base_results();
         node_metrics::add(&mut results, &self.folder);
-        if !self.plan.has_load || (!self.record.complete && self.history.is_empty()) {
+        if !self.plan.load.is_sent || (!self.record.complete && self.history.is_empty()) {
             let evidence = self.evidence();
             let has_failed = !evidence.findings.is_empty() || self.nodes_check().verdict == Verdict::Invalid;
-            if self.record.complete || !self.plan.has_load || has_failed {
+            if self.record.complete || !self.plan.load.is_sent || has_failed {
                 results.notes.extend(evidence.notes);
                 (results.tables, results.trusted) = (self.review.tables.clone(), true);
                 results.nodes_over_time = report::growth::node_series(&self.footprints);
@@ -263,7 +263,9 @@ impl StoredRun {
         results.diagnosis = self.diagnose(&objectives);
         results.over_time = self.over_time(&objectives);
         results.objectives = objectives.into_iter().map(|evaluated| evaluated.result.into()).collect();
-        results.objectives.extend(self.plan.call_limits.iter().flat_map(|it| it.evaluate(&results.diagnosis.requests)));
+        results
+            .objectives
+            .extend(self.plan.checks.call_limits.iter().flat_map(|it| it.evaluate(&results.diagnosis.requests)));
         self.add_findings(&mut results, &lost, evidence.findings);
         results.findings.extend(checked.iter().flat_map(|model| self.undecided_model(model)));
         if let Some(finding) = self.unexplained_stop(check) {
@@ -297,7 +299,7 @@ impl StoredRun {
         let lateness = self.metrics.as_ref().map(|metrics| metrics.lateness.clone()).unwrap_or_default();
         results.measured(measured, &lateness, trust);
         let mut steps = StepStats::measure(self.timed_history(), self.span(), &self.steps);
-        let sessions = self.plan.generator.sessions();
+        let sessions = self.plan.load.generator.sessions();
         if let Some(sessions) = sessions.filter(|it| (0..self.steps.len()).any(|step| it.marks_iterations(step))) {
             steps.count_marked(&self.history, self.events()?, sessions);
         }
@@ -311,8 +313,8 @@ impl StoredRun {
         }
         results.fault_phases = fault_phases::measure(&self.faults, &measured.series);
         // Moves skip operations, so their rate says nothing about an overload.
-        if self.plan.moves.is_empty() {
-            results.stress = report::Stress::new(measured, &self.plan.objectives);
+        if self.plan.schedule.moves.is_empty() {
+            results.stress = report::Stress::new(measured, &self.plan.checks.objectives);
         }
         results.nodes_over_time = report::growth::node_series(&self.footprints);
         results.resources =
@@ -351,7 +353,7 @@ impl StoredRun {
             ..evaluated
         };
         let of_steps = steps.evaluate(inputs, self.error_bar(), self.timed_history()).into_iter().map(of_step);
-        self.plan.objectives.iter().map(of_plan).chain(of_steps).collect()
+        self.plan.checks.objectives.iter().map(of_plan).chain(of_steps).collect()
     }
 
     /// A reason, if the online checker stopped the run and the offline checker disagrees.
@@ -373,7 +375,8 @@ impl StoredRun {
 
     /// Otherwise a run is stopped only by the failure of a node.
     fn was_stopped_by_checker(&self) -> bool {
-        self.record.stopped_ns.is_some() && (self.plan.check.stop || self.nodes_check().verdict == Verdict::Valid)
+        self.record.stopped_ns.is_some()
+            && (self.plan.checks.online.stop || self.nodes_check().verdict == Verdict::Valid)
     }
 
     /// Adds all checks other than the model checks, and derives the verdict.
@@ -530,7 +533,7 @@ impl StoredRun {
 
     /// Checks the history against each model of the plan, which has at least one.
     fn check_models(&self, cached_report: Option<&check::Report>) -> Result<Vec<CheckedModel>, RunError> {
-        let models = self.plan.objectives.iter().filter_map(|objective| match objective {
+        let models = self.plan.checks.objectives.iter().filter_map(|objective| match objective {
             measure::Objective::Model(model) => Some(model),
             _ => None,
         });
@@ -689,7 +692,7 @@ impl StoredRun {
         results.faults = self.faults.iter().map(StoredRun::fault).collect();
         (results.left_out, results.dropped_faults) = (record.left_out.clone(), self.dropped_faults.clone());
         results.untested.extend(report::skipped::untested(&record.left_out).chain(self.review.untested.clone()));
-        results.untested.accept(&self.plan.accepted.untested);
+        results.untested.accept(&self.plan.checks.accepted.untested);
         results.tests = self.review.tests.clone();
         results.cut_short = !record.complete;
         results.leaders = metrics.leaders.iter().map(StoredRun::leader).collect();
@@ -817,5 +820,5 @@ pub fn step_names(registry: &Registry, folder: &Path) -> Vec<String> {
         true => name.step,
         false => format!("{}: {}", name.scenario, name.step),
     };
-    plan.map_or(Vec::new(), |plan| plan.generator.steps().into_iter().map(name).collect())
+    plan.map_or(Vec::new(), |plan| plan.load.generator.steps().into_iter().map(name).collect())
 }

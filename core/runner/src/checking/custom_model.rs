@@ -84,7 +84,7 @@ impl CustomModel {
 
     /// `None` for any other workload.
     pub(crate) fn from_plan(plan: &RunPlan, stop: &Stop) -> Option<CustomModel> {
-        let command = plan.workload.is_custom().then(|| plan.system.programs().model())??;
+        let command = plan.load.workload.is_custom().then(|| plan.system.programs().model())??;
         Some(CustomModel { stop: stop.clone(), ..CustomModel::new(command) })
     }
 
@@ -92,7 +92,7 @@ impl CustomModel {
     pub(crate) fn declare_operations(&self, plan: &mut RunPlan) -> Result<(), RunError> {
         let unusable = |why: &str| RunError::Unavailable(format!("the operations and the model cannot be used: {why}"));
         if let Some(missing) = plan.system.programs().missing_dependencies().first() {
-            return Err(unusable(&format!("{} is missing; {}", missing.what, missing.way_out)));
+            return Err(unusable(&format!("{} is missing; {}", missing.what, missing.hint)));
         }
         let description = self.describe();
         let description = description.map_err(|it| unusable(format!("{}\n{}", it.message, it.traceback).trim_end()))?;
@@ -100,7 +100,7 @@ impl CustomModel {
         let document = plan.settings.document();
         let generator =
             custom::generator(&document.root().section("workload"), plan.seed.derive("workload"), operations);
-        plan.generator = generator.ok_or_else(|| unusable("`[workload]` has an error"))?;
+        plan.load.generator = generator.ok_or_else(|| unusable("`[workload]` has an error"))?;
         Ok(())
     }
 

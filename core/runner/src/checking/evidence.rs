@@ -138,7 +138,7 @@ impl EvidenceSource<'_> {
         let name = node.to_string();
         let is_member = self.metrics.gauges.get(&name).and_then(|gauges| gauges.get("member")) != Some(&0);
         // A node that was removed may never learn of it.
-        let last_members = self.plan.admin.iter().rev().find_map(|planned| match planned.action {
+        let last_members = self.plan.schedule.admin.iter().rev().find_map(|planned| match planned.action {
             AdminAction::Members(members) => Some(members),
             _ => None,
         });

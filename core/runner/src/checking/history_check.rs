@@ -57,14 +57,14 @@ impl HistoryChecker {
     /// The checker for a plan.
     pub fn from_plan(plan: &RunPlan) -> HistoryChecker {
         let checker = HistoryChecker::new(
-            plan.workload,
-            &plan.objectives,
-            plan.initial,
+            plan.load.workload,
+            &plan.checks.objectives,
+            plan.load.initial,
             plan.system.driver_properties().is_user_defined,
         );
         HistoryChecker {
             lacks_end: !plan.phases.final_reads,
-            has_tasks: plan.tasks.is_some(),
+            has_tasks: plan.checks.tasks.is_some(),
             has_retention: plan.settings.only(&["workload"]).root().section("workload").get(RETENTION) == Some(true),
             risks: PlanRisks::from_plan(plan),
             ..checker

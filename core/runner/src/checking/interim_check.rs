@@ -39,10 +39,10 @@ impl InterimCheck {
     pub fn from_plan(plan: &RunPlan) -> InterimCheck {
         InterimCheck {
             checker: HistoryChecker::from_plan(plan),
-            log_patterns: plan.oracles.log_patterns.clone(),
+            log_patterns: plan.checks.oracles.log_patterns.clone(),
             nodes: plan.system.nodes(),
-            timeout: plan.client.timeout,
-            has_steps: !plan.generator.steps().is_empty(),
+            timeout: plan.load.client.timeout,
+            has_steps: !plan.load.generator.steps().is_empty(),
         }
     }
 

@@ -50,8 +50,8 @@ impl OracleFindings {
 /// Runs the oracles, and stores their findings.
 pub(crate) fn run(plan: &RunPlan, folder: &Folder) -> io::Result<()> {
     let mut findings = read_records(plan, folder)?;
-    if let Some(line) = &plan.oracles.command {
-        let found = command::run(line, plan.oracles.command_timeout, plan.system.nodes(), folder);
+    if let Some(line) = &plan.checks.oracles.command {
+        let found = command::run(line, plan.checks.oracles.command_timeout, plan.system.nodes(), folder);
         add(&mut findings, DATA, found);
     }
     findings.store(folder)
@@ -80,8 +80,8 @@ pub(crate) fn have_failed(patterns: &[regex_lite::Regex], nodes: usize, folder: 
 
 /// The oracles that only read what the run has recorded.
 fn read_records(plan: &RunPlan, folder: &Folder) -> io::Result<OracleFindings> {
-    let (settings, nodes) = (&plan.oracles, plan.system.nodes());
-    let (assertions, undecided) = assertions::read(folder, plan.virtual_time);
+    let (settings, nodes) = (&plan.checks.oracles, plan.system.nodes());
+    let (assertions, undecided) = assertions::read(folder, plan.backend.virtual_time);
     let mut findings = OracleFindings { assertions, ..OracleFindings::default() };
     findings.notes.extend(assertions::unreached_note(&findings.assertions));
     if !findings.assertions.is_empty() || undecided.is_some() {

@@ -77,8 +77,8 @@ pub(crate) struct MoveEnd {
 impl MoveSequence {
     /// `None` if the plan has no move with a fault that its testbed can inject.
     pub(crate) fn from_plan(plan: &RunPlan) -> Option<MoveSequence> {
-        let injections = BTreeMap::from_iter(plan.faults.iter().map(|it| (it.id, it.clone())));
-        let possible = plan.moves.iter().filter(|it| it.fault_ids().any(|id| injections.contains_key(&id)));
+        let injections = BTreeMap::from_iter(plan.schedule.faults.iter().map(|it| (it.id, it.clone())));
+        let possible = plan.schedule.moves.iter().filter(|it| it.fault_ids().any(|id| injections.contains_key(&id)));
         let upcoming = VecDeque::from_iter(possible.cloned());
         (!upcoming.is_empty()).then(|| MoveSequence {
             upcoming,

@@ -167,22 +167,22 @@ impl FaultScheduler {
     /// The scheduler of a plan's faults and admin operations, with its `faults.max_down` and its hooks.
     pub fn from_plan(plan: &RunPlan) -> FaultScheduler {
         let moves = MoveSequence::from_plan(plan);
-        let timed = if moves.is_some() { &[] } else { &plan.faults[..] };
-        let is_loosely_aimed = |id: &u32| plan.drawn_faults.contains(id) || plan.is_optional_fault(*id);
+        let timed = if moves.is_some() { &[] } else { &plan.schedule.faults[..] };
+        let is_loosely_aimed = |id: &u32| plan.schedule.drawn_faults.contains(id) || plan.is_optional_fault(*id);
         FaultScheduler {
             moves,
-            down_limit: DownLimit::new(plan.fault_policy.max_down),
-            loosely_aimed: plan.faults.iter().map(|fault| fault.id).filter(is_loosely_aimed).collect(),
+            down_limit: DownLimit::new(plan.schedule.fault_policy.max_down),
+            loosely_aimed: plan.schedule.faults.iter().map(|fault| fault.id).filter(is_loosely_aimed).collect(),
             grace_periods: plan.system.info().grace_periods.clone(),
             has_teardown: !plan.system.fixture.teardown.is_empty(),
             hooks: plan.start_hooks(),
             supervisor: NodeSupervisor::from_plan(plan),
             budgets: plan.budgets(),
             scraper: NodeScraper::from_plan(plan),
-            control: FaultControl::new(plan.fault_catalog.clone(), plan.system.clone()),
+            control: FaultControl::new(plan.schedule.fault_catalog.clone(), plan.system.clone()),
             support: Some(FaultSupport::from_plan(plan)),
-            recovering: RecoveringNodes::new(plan.recovery.timeout.max(plan.system.info().start_timeout)),
-            ..FaultScheduler::new(timed, &plan.admin)
+            recovering: RecoveringNodes::new(plan.checks.recovery.timeout.max(plan.system.info().start_timeout)),
+            ..FaultScheduler::new(timed, &plan.schedule.admin)
         }
     }
 

@@ -39,18 +39,19 @@ impl ObjectiveBudget {
 impl RunPlan {
     /// The budgets of the objectives that can end the load.
     pub(crate) fn budgets(&self) -> Vec<ObjectiveBudget> {
-        if !self.stops_early || self.system.driver_properties().has_script {
+        if !self.checks.stops_early || self.system.driver_properties().has_script {
             return Vec::new();
         }
-        let length = if ends_by_count(&self.shape, Some(&*self.generator)) { None } else { Some(self.phases.load) };
+        let length =
+            if ends_by_count(&self.load.shape, Some(&*self.load.generator)) { None } else { Some(self.phases.load) };
         let bounds = LoadBounds::new(most_operations(self), length);
         let budget = |it: &Objective| Some(ObjectiveBudget { objective: it.clone(), allowed: bounds.budget(it)? });
-        self.objectives.iter().filter_map(budget).collect()
+        self.checks.objectives.iter().filter_map(budget).collect()
     }
 
     /// A warning, if the plan asks for an early stop that cannot come.
     pub(crate) fn early_stop_warning(&self) -> Option<String> {
-        if !self.stops_early || !self.budgets().is_empty() {
+        if !self.checks.stops_early || !self.budgets().is_empty() {
             return None;
         }
         let text = "`objectives.stop_early` has no effect: it needs a percentile, `error_share` or `rate` in \
@@ -62,14 +63,14 @@ impl RunPlan {
 /// `None` if a faster system would get more operations, without a limit.
 fn most_operations(plan: &RunPlan) -> Option<u64> {
     let length = plan.phases.load;
-    let Some(sessions) = plan.generator.sessions() else {
+    let Some(sessions) = plan.load.generator.sessions() else {
         // The rest of a burst is due with its first operation.
-        let rest_of_burst = plan.generator.burst().saturating_sub(1);
-        return most_iterations(&plan.profile, &plan.shape, length)?.checked_add(rest_of_burst);
+        let rest_of_burst = plan.load.generator.burst().saturating_sub(1);
+        return most_iterations(&plan.load.profile, &plan.load.shape, length)?.checked_add(rest_of_burst);
     };
     let mut iterations = 0;
     if sessions.has_shared_load() {
-        iterations = most_iterations(&plan.profile, &plan.shape, length)?;
+        iterations = most_iterations(&plan.load.profile, &plan.load.shape, length)?;
     }
     for own in sessions.loads() {
         let lasts = length.saturating_sub(own.start).min(own.lasts.unwrap_or(Duration::MAX));
@@ -77,7 +78,7 @@ fn most_operations(plan: &RunPlan) -> Option<u64> {
     }
     if !plan.phases.warmup.is_zero() {
         // Each user may continue a scenario of the warm-up.
-        iterations = iterations.checked_add(plan.client.processes as u64)?;
+        iterations = iterations.checked_add(plan.load.client.processes as u64)?;
     }
     let document = plan.settings.document();
     let scenarios = document.root().section("workload").tables("scenario");
@@ -125,7 +126,7 @@ fn arrivals_before(arrivals: &Arrivals, end: Duration) -> u64 {
 #[cfg(test)]
 mod tests {
     use base::{Rng, Seed, Time};
-    use history::Request;
+    use history::{Invocation, Request};
     use load::{Limit, Source, Work};
     use plan::Document;
     use workload::{Generator, Shape, Spacing};
@@ -135,8 +136,12 @@ mod tests {
     struct OnlyReads;
 
     impl Generator for OnlyReads {
-        fn request(&mut self, _index: u64) -> Request {
-            Request::read(0)
+        fn invocation(&mut self, _index: u64, _process: u32) -> Invocation {
+            Request::read(0).into()
+        }
+
+        fn final_reads(&self) -> Vec<Invocation> {
+            Vec::new()
         }
     }
 

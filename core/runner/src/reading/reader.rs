@@ -16,14 +16,13 @@ use workload::{Arrivals, Generator, LoadShape, Profile, RateStep, Shape, Spacing
 
 use self::reference::{CHECK, PHASES};
 use crate::extension::fault_settings::{FaultCatalog, check_faults};
-use crate::extension::hook::RunHooks;
 use crate::extension::interface::{AnySettings, Extension, ExtensionInput, ExtensionSettings, TextKind};
 use crate::plan::accepted::{AcceptedGaps, LossLimit};
 use crate::plan::call_limits::{self, CallLimit};
 use crate::plan::tasks::TaskSettings;
 use crate::plan::{
-    AdminStep, FaultPolicy, FixtureSettings, OnlineCheck, OracleSettings, PhaseSettings, RecoverySettings, RunPlan,
-    model, online_checker_for,
+    AdminStep, ExecutionState, FaultPolicy, FixtureSettings, OnlineCheck, OracleSettings, PhaseSettings,
+    PlannedBackend, PlannedChecks, PlannedLoad, PlannedSchedule, RecoverySettings, RunPlan, model, online_checker_for,
 };
 use crate::reading::sessions;
 use crate::reading::threads;
@@ -106,7 +105,7 @@ impl Registry {
         let plan = read(source).map_err(Redact::redacted)?;
         let plan = testbed_choice::improve(self, plan, source, &read);
         // Nodes and clients in virtual time inherit no variables, so a search need not pay for redacting them.
-        let is_virtual = self.backends.iter().any(|backend| backend.name == plan.testbed && backend.virtual_time);
+        let is_virtual = self.backends.iter().any(|backend| backend.name == plan.backend.name && backend.virtual_time);
         let has_own_commands = ["tests", "build", "api.token_command"].iter().any(|it| plan.settings.has(it));
         if !is_virtual || has_own_commands {
             secrets::register_inherited(&plan.effective);
@@ -423,57 +422,52 @@ impl PlanSections {
         Some(RunPlan {
             name: self.name,
             seed,
-            testbed: backend.name,
-            names_testbed: root.keys().contains(&"testbed"),
-            virtual_time: backend.virtual_time,
-            has_remote_nodes: backend.is_remote,
-            traces_programs: backend.traces_programs,
-            mechanisms: backend.faults,
             system,
-            generator: threads::generator(generator, client.threads, make_generator),
-            client,
-            initial: load.initial,
-            workload,
-            profile: load.profile?,
-            has_load: load.is_sent,
-            has_nothing_to_read,
-            folder: None,
-            hooks: RunHooks::default(),
-            start_date: None,
-            shape: load.shape,
-            attached: load.agents.as_ref().map(|_| agent::attached_files(&root)).unwrap_or_default(),
-            agents: load.agents,
-            fault_catalog: schedule.catalog,
-            optional_faults: Vec::new(),
-            drawn_faults: schedule.drawn,
-            lacks_random_faults: schedule.lacks_random_faults,
-            failovers: schedule.failovers,
-            faults: schedule.faults,
-            moves: schedule.moves,
-            fault_policy: self.fault_policy,
-            extensions,
-            oracles: checks.oracles,
-            shows_logs: checks.shows_logs,
-            wants_diagnosis: checks.wants_diagnosis,
-            call_limits: checks.call_limits,
-            regions: schedule.regions,
-            admin: schedule.admin,
+            backend: PlannedBackend::new(backend, root.keys().contains(&"testbed")),
+            load: PlannedLoad {
+                generator: threads::generator(generator, client.threads, make_generator),
+                client,
+                initial: load.initial,
+                workload,
+                profile: load.profile?,
+                is_sent: load.is_sent,
+                has_nothing_to_read,
+                attached: load.agents.as_ref().map(|_| agent::attached_files(&root)).unwrap_or_default(),
+                agents: load.agents,
+                shape: load.shape,
+            },
+            schedule: PlannedSchedule {
+                faults: schedule.faults,
+                moves: schedule.moves,
+                fault_catalog: schedule.catalog,
+                optional_faults: Vec::new(),
+                drawn_faults: schedule.drawn,
+                failovers: schedule.failovers,
+                lacks_random_faults: schedule.lacks_random_faults,
+                fault_policy: self.fault_policy,
+                regions: schedule.regions,
+                admin: schedule.admin,
+            },
             phases: load.phases,
-            recovery: checks.recovery,
-            tasks: checks.tasks,
-            check,
-            objectives: checks.objectives,
-            accepted: checks.accepted,
-            untranslated_assertions: checks.untranslated_assertions,
-            stops_early: checks.stops_early,
+            checks: PlannedChecks {
+                online: check,
+                objectives: checks.objectives,
+                recovery: checks.recovery,
+                tasks: checks.tasks,
+                oracles: checks.oracles,
+                shows_logs: checks.shows_logs,
+                wants_diagnosis: checks.wants_diagnosis,
+                call_limits: checks.call_limits,
+                accepted: checks.accepted,
+                untranslated_assertions: checks.untranslated_assertions,
+                stops_early: checks.stops_early,
+            },
+            extensions,
+            fixture: self.fixture,
             effective: String::new(),
             settings: EffectivePlan::default(),
             warnings: Vec::new(),
-            strict: false,
-            foreground: None,
-            meter: None,
-            tap: None,
-            fixture: self.fixture,
+            execution: ExecutionState::default(),
         })
     }
 }
@@ -663,7 +657,7 @@ fn fresh_seed() -> u64 {
 
 /// Fits the driver to the workload, and reports the functions that it does not support.
 fn check_functions(root: &Table<'_>, system: &mut System, workload: &Workload, generator: &dyn Generator) {
-    let invoked: Vec<Function> = workload.functions.iter().copied().filter(|it| generator.asks(*it)).collect();
+    let invoked: Vec<Function> = workload.functions.iter().copied().filter(|it| generator.invokes(*it)).collect();
     let section = root.section("workload");
     if workload.needs_watches() && !system.driver_properties().can_watch {
         let help = "use etcd without `client.user`, or a client program: `client.kind = \"python\"` or `\"stdio\"`";
@@ -761,7 +755,9 @@ fn can_read(root: &Table<'_>, system: &System, generator: &dyn Generator) -> boo
     let supported = system.driver.functions().contains(&Function::Read);
     let client = root.section("client");
     // If the workload needs reads, that is reported as an error elsewhere.
-    if !supported && !generator.asks(Function::Read) && !["get", "read"].iter().any(|name| client.keys().contains(name))
+    if !supported
+        && !generator.invokes(Function::Read)
+        && !["get", "read"].iter().any(|name| client.keys().contains(name))
     {
         let help = "describe `[client.get]`, so that every key is read at the end";
         client.warning("get", "nothing is read, so nothing can be found wrong", help);

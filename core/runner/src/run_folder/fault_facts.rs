@@ -44,10 +44,9 @@ pub(crate) struct TriggerFacts {
 
 impl FaultFacts {
     pub const FILE: &str = "fault-facts.jsonl";
-    /// A partition that cuts all links of its targets.
-    pub const ISOLATE: &str = "isolate";
-    pub const HOLD_AT_SYSTEM_CALLS: &str = "hold-at-system-calls";
-    pub const ROLLING_UPGRADE: &str = "rolling-upgrade";
+    pub const ISOLATE: &str = fault::ISOLATE.name;
+    pub const HOLD_AT_SYSTEM_CALLS: &str = fault::HOLD_AT_SYSTEM_CALLS.name;
+    pub const ROLLING_UPGRADE: &str = fault::ROLLING_UPGRADE.name;
 
     pub fn from_spec(id: u32, spec: &FaultSpec, hit: Option<&TriggerHit>) -> FaultFacts {
         let mut facts = FaultFacts {

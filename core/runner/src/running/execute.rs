@@ -107,7 +107,7 @@ pub(crate) fn run_backend<'a>(
 ) -> Result<(Journal<'a>, Result<(), RunError>), RunError> {
     let RunRequest { mut plan, runs, stop, command, .. } = request;
     crate::reading::remote_writes::check_scenarios(&plan)?;
-    if let Some(bin) = upgrade_binaries(&plan.faults).find(|bin| sut::find_program(bin).is_none()) {
+    if let Some(bin) = upgrade_binaries(&plan.schedule.faults).find(|bin| sut::find_program(bin).is_none()) {
         return Err(RunError::Unavailable(format!("the program `{bin}` of the upgrade is missing; build it first")));
     }
     let build = plan.fixture.build.as_ref().map(|it| build::find_or_make(it, stop, emit)).transpose()?;
@@ -132,8 +132,8 @@ pub(crate) fn run_backend<'a>(
     for entry in super::known_gaps::of_plan(&plan) {
         journal.untested(entry)?;
     }
-    plan.folder = Some(journal.folder().clone());
-    log::debug!("the run `{}` begins on the testbed `{}`", journal.folder().id(), plan.testbed);
+    plan.execution.folder = Some(journal.folder().clone());
+    log::debug!("the run `{}` begins on the testbed `{}`", journal.folder().id(), plan.backend.name);
     let _lock = crate::test_commands::lock_shared_files(&plan, stop, |event| journal.emit(event))?;
     let outcome = backend.run(&mut plan, stop, &mut journal).map_err(|error| with_client_log(error, journal.folder()));
     base::logging::clear_virtual_time();
@@ -164,12 +164,13 @@ fn review(plan: &RunPlan, folder: &Folder) -> std::io::Result<()> {
     plan.extensions.review(folder)?;
     // The nodes of a run that was stopped have had no time to converge.
     let was_stopped = folder.read_json("run.json").is_some_and(|it: RunRecord| it.stopped_ns.is_some());
-    if was_stopped && !plan.check.stop {
+    if was_stopped && !plan.checks.online.stop {
         oracles::run_cut_short(plan, folder)?;
     } else {
         oracles::run(plan, folder)?;
     }
-    let collect = |settings| crate::running::coverage::collect(settings, plan.system.nodes(), &plan.faults, folder);
+    let collect =
+        |settings| crate::running::coverage::collect(settings, plan.system.nodes(), &plan.schedule.faults, folder);
     plan.fixture.coverage.as_ref().map_or(Ok(()), collect)
 }
 

@@ -53,7 +53,7 @@ enum ReadFailure {
 impl FinalReads {
     /// The final reads after a load of this many operations.
     pub(crate) fn after_load(generator: &dyn Generator, system: &System, operations: u64) -> FinalReads {
-        FinalReads::from_reads(generator.last(), system, operations)
+        FinalReads::from_reads(generator.final_reads(), system, operations)
     }
 
     /// These reads, each from the nodes that the driver chooses.
@@ -63,7 +63,7 @@ impl FinalReads {
 
     /// The reads that a workload needs before anything changes.
     pub(crate) fn before_load(generator: &dyn Generator) -> FinalReads {
-        FinalReads::new(generator.first(), |_| vec![Target::Leader], 0)
+        FinalReads::new(generator.initial_operations(), |_| vec![Target::Leader], 0)
     }
 
     fn new(reads: Vec<Invocation>, targets: impl Fn(&Invocation) -> Vec<Target>, max_pages: u64) -> FinalReads {

@@ -6,11 +6,11 @@ use crate::plan::RunPlan;
 
 pub(super) fn of_plan(plan: &RunPlan) -> Vec<Untested> {
     let mut gaps = Vec::new();
-    for name in &plan.untranslated_assertions {
+    for name in &plan.checks.untranslated_assertions {
         let reason = "the import could not translate it; write a `check`, and take it out of `untranslated_assertions`";
         gaps.push(Untested::new(UntestedKind::UntranslatedAssertion, name, reason));
     }
-    if plan.lacks_random_faults {
+    if plan.schedule.lacks_random_faults {
         let reason = "no random fault fits into the load; make `phases.load` longer, or `gap` and `lasts` shorter";
         gaps.push(Untested::new(UntestedKind::LeftOutFault, "faults.random", reason));
     }

@@ -84,32 +84,32 @@ impl<'a> PhaseRunner<'a> {
         let custom_model = CustomModel::from_plan(plan, &Stop::default());
         let checks_end = plan.checks_end();
         let system = &plan.system;
-        let script = plan.folder.as_ref().and_then(|folder| {
-            let recovery_timeout = plan.recovery.timeout;
-            let is_trial = plan.tap.is_some();
+        let script = plan.execution.folder.as_ref().and_then(|folder| {
+            let recovery_timeout = plan.checks.recovery.timeout;
+            let is_trial = plan.execution.tap.is_some();
             plan.extensions.script(&ScriptInput { seed: plan.seed, system, folder, recovery_timeout, is_trial })
         });
         (
             PhaseRunner {
                 seed: plan.seed,
                 phases: plan.phases,
-                recovery: plan.recovery,
-                tasks: plan.tasks,
-                client: plan.client,
-                profile: &plan.profile,
-                shape: &plan.shape,
-                generator: &mut *plan.generator,
+                recovery: plan.checks.recovery,
+                tasks: plan.checks.tasks,
+                client: plan.load.client,
+                profile: &plan.load.profile,
+                shape: &plan.load.shape,
+                generator: &mut *plan.load.generator,
                 script,
                 system,
                 announced_recovery: false,
-                tap: plan.tap.clone(),
+                tap: plan.execution.tap.clone(),
                 stops_after_setup: plan.fixture.stops_after_setup,
-                has_load: plan.has_load,
-                hooks: plan.hooks.clone(),
+                has_load: plan.load.is_sent,
+                hooks: plan.execution.hooks.clone(),
                 checks_end,
                 checker,
                 custom_model,
-                folder: plan.folder.clone(),
+                folder: plan.execution.folder.clone(),
                 start_time: Duration::ZERO,
                 has_timed_out: false,
                 probe_index: 0,
@@ -197,7 +197,7 @@ impl<'a> PhaseRunner<'a> {
     /// Runs the job once without faults, as the baseline for later jobs.
     fn run_baseline(&mut self, stages: &mut dyn Stages) -> Result<(), RunError> {
         stages.enter("baseline")?;
-        let batch = Vec::from_iter(self.generator.first().into_iter().map(|job| (job, Target::Leader)));
+        let batch = Vec::from_iter(self.generator.initial_operations().into_iter().map(|job| (job, Target::Leader)));
         match self.send(&batch, Phase::Warmup, stages)?.into_iter().flatten().find(|answer| !answer.is_ok()) {
             Some(failed) if !stages.is_stopped() => {
                 let timed_out = matches!(failed.completion.error, ErrorKind::Timeout | ErrorKind::Abandoned);

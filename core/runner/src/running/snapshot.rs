@@ -110,12 +110,12 @@ pub fn run_setup(
     runs: &Path,
     emit: &mut dyn FnMut(&Event),
 ) -> Result<Folder, RunError> {
-    let saved = (take(&mut plan.faults), take(&mut plan.system.fixture.teardown));
+    let saved = (take(&mut plan.schedule.faults), take(&mut plan.system.fixture.teardown));
     plan.fixture.stops_after_setup = true;
     let folder = run_files::create_folder(runs, plan)?;
     let result = backend.run(plan, stop, &mut Journal::open(plan, folder.clone(), Vec::new(), emit)?);
     plan.fixture.stops_after_setup = false;
-    (plan.faults, plan.system.fixture.teardown) = saved;
+    (plan.schedule.faults, plan.system.fixture.teardown) = saved;
     result.map(|()| folder)
 }
 

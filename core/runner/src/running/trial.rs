@@ -46,15 +46,15 @@ pub fn execute(
     emit: &mut dyn FnMut(&Event),
 ) -> Result<Trial, RunError> {
     let (plan, tap) = (&mut request.plan, Tap::default());
-    (plan.faults, plan.admin, plan.tap) = (Vec::new(), Vec::new(), Some(tap.clone()));
-    (plan.client.threads, plan.check.online, plan.check.stop) = (1, false, false);
+    (plan.schedule.faults, plan.schedule.admin, plan.execution.tap) = (Vec::new(), Vec::new(), Some(tap.clone()));
+    (plan.load.client.threads, plan.checks.online.online, plan.checks.online.stop) = (1, false, false);
     // A script decides by itself how many requests are in flight.
     if !plan.system.driver_properties().has_script {
-        plan.client.processes = 1;
+        plan.load.client.processes = 1;
     }
     let checker = HistoryChecker::from_plan(plan);
     let is_attached = matches!(plan.system.info().launch, Launch::Attached(_));
-    let steps = plan.generator.steps();
+    let steps = plan.load.generator.steps();
     let _names = plan.system.use_node_names();
     let (journal, result) = run_backend(&*request.take_backend(registry)?, request, emit)?;
     journal.folder().close();

@@ -114,7 +114,9 @@ impl VisitPlan {
 
     /// Cuts the routes out, and aims the load at the service that was recorded.
     fn isolate(&mut self, read: &RunPlan, har: &str) -> CliResult<()> {
-        if matches!(read.system.info().launch, sut::Launch::Attached(_)) || read.testbed == ssh_backend::BACKEND.name {
+        if matches!(read.system.info().launch, sut::Launch::Attached(_))
+            || read.backend.name == ssh_backend::BACKEND.name
+        {
             return Err(usage(RUNNING_SERVER));
         }
         // A host that may get one recorded visit must not get thousands.
@@ -166,6 +168,6 @@ fn is_latency(key: &str) -> bool {
 fn has_no_route_out(plan: &RunPlan) -> bool {
     match ComposeSystem::from_deployment(&*plan.system.deployment) {
         Some(system) => system.egress == Egress::Blocked && plan.system.info().allowed_hosts.is_empty(),
-        None => plan.testbed == "namespaces",
+        None => plan.backend.name == "namespaces",
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use explore::{ExploreEvent, ExploreSummary, Failure};
+use explore::{CoverageSummary, ExploreEvent, ExploreSummary, Failure, OutcomeSummary};
 use run_index::SearchProgress;
 use runner::folder::{shell_word, short_path};
 
@@ -63,8 +63,9 @@ impl SearchView {
 }
 
 fn status(summary: &ExploreSummary) -> String {
-    let ExploreSummary { runs, passed, failed, reached, runs_since_new, .. } = summary;
-    let Some(progress) = &summary.progress else { return String::new() };
+    let OutcomeSummary { runs, passed, failed, .. } = &summary.outcomes;
+    let CoverageSummary { reached, runs_since_new, .. } = &summary.coverage;
+    let Some(progress) = &summary.outcomes.progress else { return String::new() };
     let mut text = progress.describe();
     if progress.minimizing.is_some() {
         return text;

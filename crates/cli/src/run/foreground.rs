@@ -78,7 +78,7 @@ impl ForegroundCommand {
 
     /// Finds mistakes before the system is started, and names the services that a draft has left out.
     pub fn check(&self, plan: &RunPlan) -> CliResult<()> {
-        if self.is_shell && (plan.testbed == virtual_backend::NAME || !plan.has_local_tests()) {
+        if self.is_shell && (plan.backend.name == virtual_backend::NAME || !plan.has_local_tests()) {
             return Err(usage("a shell gets no input in virtual time or in a service; name the test command itself"));
         }
         if plan.has_local_tests() && sut::find_program(&self.program).is_none() {

@@ -57,7 +57,7 @@ pub fn record(
     command.iter().try_for_each(|command| command.check(&plan))?;
     let url = ports.main_url();
     let session = Arc::new(RecordingSession::new(recording.clone(), ports, command));
-    plan.foreground = Some(session.clone());
+    plan.execution.foreground = Some(session.clone());
 
     let outcome = execute(plan, &options.runs, &stop, &recording);
     let counts = recording.counts();
@@ -134,7 +134,7 @@ fn plan_with_ports(target: &str, words: &[String], options: &RunOptions) -> CliR
     let line = shell_line(&line).replace("{addr}", &ports.main_address().to_string());
     set.push((format!("tests.{TEST_NAME}.command"), plan::toml_text::string(&line)));
     // The same plan serves the search, but a browser lives by the wall clock.
-    if plan.testbed == virtual_backend::NAME {
+    if plan.backend.name == virtual_backend::NAME {
         let testbed = if plan.system.deployment.containers().is_some() { "compose" } else { "loopback" };
         set.push(("testbed".into(), testbed.into()));
     }

@@ -52,7 +52,7 @@ impl Series<'_> {
             self.summarize(passed, true);
             self.note(&format!(
                 "the saved failure is gone: {} runs around it have passed too. To search for longer:\n  $ {}",
-                summary.passed,
+                summary.outcomes.passed,
                 self.explore_command()
             ));
             let _ = std::fs::remove_dir_all(&summary.folder);
@@ -73,7 +73,10 @@ impl Series<'_> {
         let summary = search.run(self.stop, &mut |event| {
             if let (explore::ExploreEvent::Progress(summary), Some(status)) = (event, &mut status) {
                 status.show(|| {
-                    format!("the saved failure did not repeat; variation {} of {}", summary.runs, search.max_runs)
+                    format!(
+                        "the saved failure did not repeat; variation {} of {}",
+                        summary.outcomes.runs, search.max_runs
+                    )
                 });
             }
         });

@@ -79,7 +79,8 @@ fn a_plan_without_a_testbed_gets_one_that_offers_its_faults() {
         let set = Vec::from_iter(settings.iter().map(|(key, value)| (key.to_string(), value.to_string())));
         run::read_plan(&run::PlanSource { name: "plan.toml", text: WEB, set: &set, seed: None })
             .expect("a plan")
-            .testbed
+            .backend
+            .name
     };
     let [kill, partition, power_cut] = ["kill", "partition", "power-cut"]
         .map(|kind| format!("[{{ at = '1s', lasts = '500ms', kind = '{kind}', target = 'n1' }}]"));

@@ -20,6 +20,7 @@ pub static BANDWIDTH: FaultKind = FaultKind {
     effect: "packets wait in a queue, and are dropped when it is full; TCP slows down",
     reveals: "heartbeats stuck behind bulk data, followers that never catch up, send buffers that grow without limit",
     evidence: "packets were sent at that rate on an affected link; those that queued or were dropped are counted",
+    phrase: Some("the bandwidth was limited{options} on {links}"),
     needs: &[Requirement::LinkRules],
     options: &[
         field(

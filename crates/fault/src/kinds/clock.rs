@@ -20,6 +20,7 @@ pub static CLOCK: FaultKind = FaultKind {
     reveals: "leases and locks that trust a clock, last-writer-wins that loses the later write, tokens that expire \
               early",
     evidence: "the node's clock was read and was off by that amount",
+    phrase: None,
     needs: &[Requirement::Clock],
     options: &[
         field(

@@ -17,6 +17,7 @@ pub(crate) static COMMAND: FaultKind = FaultKind {
     reveals: "whatever that fault reveals",
     evidence: "`prove` failed before `inject`, succeeded after it, and failed again after `heal`",
     // A command may take a node down, so random schedules must leave a majority alone.
+    phrase: None,
     needs: &[Requirement::ProcessControl],
     options: SECTION.fields,
     read: |_| None,

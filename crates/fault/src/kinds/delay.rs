@@ -17,6 +17,7 @@ pub static DELAY: FaultKind = FaultKind {
     effect: "round trips grow by twice the delay; timeouts that were chosen for a fast network expire",
     reveals: "elections without a failure, pipelines that stall, leases and time-outs shorter than a round trip",
     evidence: "messages were delayed on an affected link",
+    phrase: Some("traffic was delayed{options} on {links}"),
     needs: &[Requirement::LinkRules],
     options: &[
         field("delay", "duration", "`50ms`; 10 to 200 ms in a random schedule", "how long each message is delayed"),

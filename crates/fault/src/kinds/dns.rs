@@ -18,6 +18,7 @@ pub static DNS: FaultKind = FaultKind {
     effect: "open connections, cached addresses and `/etc/hosts` keep working, and other services still find the target",
     reveals: "timeouts that do not cover the lookup, failures that stay in a cache, exits after one failed lookup",
     evidence: "how many queries it has hit",
+    phrase: Some("name lookups were disturbed{options} for {nodes}"),
     needs: &[],
     options: &[field(
         "answer",

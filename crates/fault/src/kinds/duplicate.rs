@@ -16,6 +16,7 @@ pub static DUPLICATE: FaultKind = FaultKind {
     effect: "programs receive UDP datagrams twice; TCP discards the copies",
     reveals: "protocols over UDP that apply a message twice, or count one vote as two",
     evidence: "packets were duplicated on an affected link",
+    phrase: Some("packets were duplicated{options} on {links}"),
     needs: &[Requirement::LinkRules],
     options: &[field(
         "duplicate",

@@ -15,6 +15,7 @@ pub static FAILING_DISK: FaultKind = FaultKind {
     effect: "reads, writes and syncs of files in the node's folder fail with `EIO`, and no later sync writes the pages of a failed one; a server that exits because of it is restarted when the disk works again",
     reveals: "ignored disk errors, a failed `fsync` that is retried as if nothing had been lost, acknowledgements of what was never written, leaders that stay leader but can do nothing",
     evidence: "how many calls failed",
+    phrase: Some("the disk of {nodes} returned errors"),
     needs: &[Requirement::Disk],
     options: &[],
     read: |_| Some(Arc::new(FailingDisk)),

@@ -19,6 +19,7 @@ pub static FLAKY: FaultKind = FaultKind {
     effect: "the node is neither up nor down: some heartbeats and votes get through, but late, and a retransmitted message may be lost again",
     reveals: "elections that never settle, retries that are applied twice, a late response mistaken for that of a newer request",
     evidence: "messages were dropped or delayed on a link of the node; the report counts both",
+    phrase: Some("packets were lost and delayed{options} on {links}"),
     needs: &[Requirement::LinkRules],
     options: &[
         field(

@@ -15,6 +15,7 @@ pub static FULL_DISK: FaultKind = FaultKind {
     reveals: "acknowledgements of what could not be written, a failed sync that is retried as if nothing had been lost, \
               nodes that never come back",
     evidence: "the disk of the node was seen in that state",
+    phrase: Some("the disk of {nodes} was full"),
     needs: &[Requirement::Disk],
     options: &[],
     read: |_| Some(Arc::new(FullDisk)),

@@ -3,7 +3,7 @@
 
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
-use crate::registry::FaultKind;
+use crate::registry::{FaultKind, FaultVariant};
 use plan::reference::field;
 use plan::{DurationRange, Share, Table};
 use std::any::Any;
@@ -19,6 +19,7 @@ pub static HOLD: FaultKind = FaultKind {
     reveals: "races between threads or processes whose window has no system call: a lock that is released too early, state that \
               is published in two steps",
     evidence: "how many threads entered the functions, and how many were held",
+    phrase: Some("threads of {nodes} were delayed{options}"),
     needs: &[],
     options: &[
         field(
@@ -51,6 +52,10 @@ pub static HOLD: FaultKind = FaultKind {
     read,
     draw: |table, _| read(table),
 };
+
+/// A hold at system calls, and not at functions.
+pub const HOLD_AT_SYSTEM_CALLS: FaultVariant =
+    FaultVariant { name: "hold-at-system-calls", phrase: "threads of {nodes} were delayed at system calls" };
 
 /// The options of a hold.
 #[derive(Clone, Debug, PartialEq)]

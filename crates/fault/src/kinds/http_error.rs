@@ -20,6 +20,7 @@ pub static HTTP_ERROR: FaultKind = FaultKind {
     effect: "the response has no body, and closes its connection; TLS and other protocols pass unchanged",
     reveals: "retries that are applied twice, a 5xx that is taken for a rollback, a status that nobody checks",
     evidence: "how many requests got the status, or that the traffic was not plain HTTP/1.1",
+    phrase: Some("HTTP errors were injected{options} on {links}"),
     needs: &[Requirement::LinkRules],
     options: &[
         field("status", "whole number", "`503`", "the status of the response, from 400 to 599"),

@@ -15,6 +15,7 @@ pub static KILL: FaultKind = FaultKind {
     reveals: "acknowledged writes that were only in memory, a vote or term that was forgotten, recovery that \
               replays too much or too little",
     evidence: "the process was seen dead, and alive under another id afterwards",
+    phrase: Some("{nodes} {was} killed"),
     needs: &[Requirement::ProcessControl],
     options: &[],
     read: |_| Some(Arc::new(Kill)),

@@ -15,6 +15,7 @@ pub static KILL_PROCESS: FaultKind = FaultKind {
     effect: "the other processes go on; if the node exits within a minute, it is started again, and that is no failure",
     reveals: "jobs that die with their worker, locks that a dead process keeps, workers that nobody replaces",
     evidence: "the name of the process",
+    phrase: Some("a process of {nodes} was killed"),
     needs: &[],
     options: &[],
     read: |_| Some(Arc::new(KillProcess)),

@@ -20,6 +20,7 @@ pub static LIE: FaultKind = FaultKind {
              it restarts",
     reveals: "protocols that trust every message: most do, and promise nothing when a server lies (`pbft-kv` does)",
     evidence: "how many messages were tampered with, and how many of those a recipient acted on",
+    phrase: None,
     needs: &[Requirement::ProcessControl],
     options: &[field(
         "how",

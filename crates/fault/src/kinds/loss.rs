@@ -16,6 +16,7 @@ pub static LOSS: FaultKind = FaultKind {
     effect: "whole messages are lost, as with datagrams; under TCP a packet filter's loss shows as delay instead",
     reveals: "protocols that count on every message: a lost reply that is never requested again, a missing retry",
     evidence: "messages were dropped on a link with loss",
+    phrase: Some("packets were lost{options} on {links}"),
     needs: &[Requirement::LinkRules],
     options: &[field(
         "loss",

@@ -14,6 +14,7 @@ pub static LOST_REPLY: FaultKind = FaultKind {
     effect: "the sender gets an error for a request that has taken effect; any write of the node to a connection counts as a reply",
     reveals: "retries that are applied twice, errors that are taken for a rollback",
     evidence: "how many replies were lost",
+    phrase: Some("replies were lost{options} on {links}"),
     needs: &[Requirement::LinkRules],
     options: &[
         field(

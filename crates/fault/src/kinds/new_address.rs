@@ -16,6 +16,7 @@ pub static NEW_ADDRESS: FaultKind = FaultKind {
     effect: "its names lead to the new address; the old one is unreachable, except for the clients",
     reveals: "proxies and pools that resolve a name only once, or cache its address for too long",
     evidence: "the process was seen dead; the old and the new address",
+    phrase: Some("{nodes} got a new address"),
     needs: &[Requirement::ProcessControl],
     options: &[],
     read: |_| Some(Arc::new(NewAddress)),

@@ -17,6 +17,7 @@ pub static ACTION: FaultKind = FaultKind {
     effect: "whatever the action does: a compaction, a snapshot, a reload, a change of leader",
     reveals: "maintenance that races with requests, or that a crash leaves half done",
     evidence: "the command or request succeeded, or the node went down while it worked on it",
+    phrase: None,
     needs: &[],
     options: &[field("name", "text", "each in turn", "which action")],
     read,

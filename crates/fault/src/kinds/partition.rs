@@ -4,7 +4,7 @@
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
 use crate::link::LinkRule;
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultKind, FaultVariant, Requirement};
 use crate::target::random_subset;
 use base::{NodeId, Rng};
 use plan::Table;
@@ -20,6 +20,7 @@ pub static PARTITION: FaultKind = FaultKind {
     reveals: "two leaders at once, reads from a side that was left behind, writes acknowledged without a majority, \
               a system that does not come back after healing",
     evidence: "messages were dropped on a link that was cut",
+    phrase: Some("a partition{options} cut {links} for {duration}"),
     needs: &[Requirement::LinkRules],
     options: &[
         field(
@@ -47,6 +48,10 @@ pub static PARTITION: FaultKind = FaultKind {
         Some(Arc::new(Partition { shape, reset_on_heal: reset(table) }))
     },
 };
+
+/// A partition that cuts all links of its targets.
+pub const ISOLATE: FaultVariant =
+    FaultVariant { name: "isolate", phrase: "{nodes} {was} cut off by a partition for {duration}" };
 
 /// Cuts links between nodes.
 #[derive(Clone, Copy, Debug)]

@@ -16,6 +16,7 @@ pub static PAUSE: FaultKind = FaultKind {
     reveals: "stale reads by a leader that was replaced while it slept, leases that trust a clock, lost updates by a \
               lock holder whose lock expired",
     evidence: "the process was seen in state stopped",
+    phrase: Some("{nodes} {was} paused for {duration}"),
     needs: &[Requirement::ProcessControl],
     options: &[],
     read: |_| Some(Arc::new(Pause)),

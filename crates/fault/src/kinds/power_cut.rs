@@ -14,6 +14,7 @@ pub static POWER_CUT: FaultKind = FaultKind {
     reveals: "acknowledged writes that no `fsync` had covered, files replaced without a sync of the new one or of their folder, \
               recovery that trusts a log whose end is missing",
     evidence: "the process was seen dead, how many writes and bytes were undone, and which files changed; if none were, it was a kill and no more",
+    phrase: Some("{nodes} lost power"),
     needs: &[Requirement::ProcessControl, Requirement::Disk],
     options: &[],
     read: |_| Some(Arc::new(PowerCut)),

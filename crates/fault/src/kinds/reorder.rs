@@ -18,6 +18,7 @@ pub static REORDER: FaultKind = FaultKind {
     effect: "programs receive UDP datagrams out of order; a TCP connection waits for the missing packet while other connections go on",
     reveals: "protocols that rely on the order of datagrams, or of messages on different connections",
     evidence: "a packet overtook one that was held back; on a quiet link that takes a longer `hold`",
+    phrase: Some("packets were reordered{options} on {links}"),
     needs: &[Requirement::LinkRules],
     options: &[
         field(

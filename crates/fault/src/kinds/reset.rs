@@ -10,6 +10,7 @@ pub static RESET: FaultKind = FaultKind {
     effect: "both ends get an error, also on idle connections; the node keeps running, and new connections work",
     reveals: "pools that keep dead connections, sessions and subscriptions that are never renewed",
     evidence: "how many connections were reset",
+    phrase: Some("connections were reset{options} on {links}"),
     needs: &[Requirement::LinkRules],
     options: &[crate::call::LIMIT],
     read: |_| Some(FlowFault::on_all_links(FlowEffect::Reset, RESET.name, String::new())),

@@ -2,7 +2,7 @@
 
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultKind, FaultVariant, Requirement};
 use plan::Table;
 use plan::reference::field;
 use std::fmt;
@@ -17,6 +17,7 @@ pub static ROLLING_RESTART: FaultKind = FaultKind {
              the old one's files",
     reveals: "incompatible messages and file formats, data that a graceful stop loses, nodes that claim to be ready too early",
     evidence: "each node was stopped, started again and seen ready",
+    phrase: Some("{nodes} had a rolling restart"),
     needs: &[Requirement::ProcessControl],
     options: &[
         field("bin", "a program", "the same", "replaces `system.bin` on each restarted node for the rest of the run"),
@@ -37,6 +38,10 @@ pub static ROLLING_RESTART: FaultKind = FaultKind {
     read,
     draw: |table, _| read(table),
 };
+
+/// A rolling restart into another version.
+pub const ROLLING_UPGRADE: FaultVariant =
+    FaultVariant { name: "rolling-upgrade", phrase: "{nodes} had a rolling upgrade" };
 
 const DEFAULT_GRACE: Duration = Duration::from_secs(5);
 

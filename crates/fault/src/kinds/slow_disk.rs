@@ -15,6 +15,7 @@ pub static SLOW_DISK: FaultKind = FaultKind {
     effect: "nothing is lost; a node that waits for its disk answers late, and one that does not wait acknowledges what a crash would lose",
     reveals: "acknowledgements before the data is durable, leaders that stay leader but serve nobody, queues without a limit",
     evidence: "the disk of the node was seen in that state",
+    phrase: Some("the disk of {nodes} was slowed down{options}"),
     needs: &[Requirement::Disk],
     options: &[field(
         "times",

@@ -14,6 +14,7 @@ pub static WIPE: FaultKind = FaultKind {
     effect: "all that the node had promised is forgotten: votes, log entries, acknowledged data",
     reveals: "data that only one node had, votes given twice, nodes that join without asking",
     evidence: "the process is gone; the new one found an empty disk",
+    phrase: Some("{nodes} lost all data"),
     needs: &[Requirement::ProcessControl, Requirement::Disk],
     options: &[],
     read: |_| Some(Arc::new(Wipe)),

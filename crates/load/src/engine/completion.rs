@@ -43,8 +43,8 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
         let number = self.engine.processes.get(process).number;
         let mut rest = Continuation::default();
         if let (Some(generator), Some(invocation)) = (&mut self.generator, &operation.invocation) {
-            generator.complete(number, invocation, &mut answer, done);
-            rest = generator.rest(number);
+            generator.on_complete(number, invocation, &mut answer, Some(done));
+            rest = generator.think_time(number);
         }
         let moved_to = node.filter(|node| *node != operation.node && node.index() < self.engine.nodes);
         if let Some(node) = moved_to {
@@ -125,7 +125,7 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
     pub(super) fn never_sent(&mut self, (index, due, process): (u64, Time, u32), now: Time) {
         let generator = self.generator.as_mut().expect("a load has a generator");
         let first_step = generator.sessions().map(|sessions| sessions.first_request(index, process as usize));
-        let request = first_step.unwrap_or_else(|| generator.request(index));
+        let request = first_step.unwrap_or_else(|| generator.unsent_request(index));
         // No process sent it, so the record gets an id that no process has.
         let process = ProcessId(u32::MAX);
         let claim = Claim { process, node: NodeId(0), request, due, sent: now, phase: self.phase };

@@ -12,7 +12,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use base::{NodeId, Time};
-use history::{AdminAction, Completion, ErrorKind, NIL, Phase, Request};
+use history::{AdminAction, Completion, ErrorKind, Invocation, NIL, Phase, Request};
 use load::{Control, Engine, Limit, Stage, StageReport, Transport, Work};
 use proto::client::{Client, Effects};
 use proto::{Target, Token};
@@ -247,12 +247,12 @@ impl<F: Fn(u64) -> Reply> Loop<F> {
 pub struct Writes;
 
 impl workload::Generator for Writes {
-    fn request(&mut self, index: u64) -> Request {
-        Request::write(0, index + 1)
+    fn invocation(&mut self, index: u64, _process: u32) -> Invocation {
+        Request::write(0, index + 1).into()
     }
 
-    fn final_reads(&self) -> Vec<Request> {
-        vec![Request::read(0)]
+    fn final_reads(&self) -> Vec<Invocation> {
+        vec![Request::read(0).into()]
     }
 }
 

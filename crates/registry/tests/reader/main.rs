@@ -52,7 +52,7 @@ fn reports_call_nodes_by_the_names_that_a_plan_gives_them() {
         let plan = plan.unwrap_or_else(|error| panic!("{error}"));
         let _names = plan.system.use_node_names();
         let mut router =
-            plan.system.driver.stdio_protocol().expect("it has no sockets").router(plan.client.timeout, plan.seed);
+            plan.system.driver.stdio_protocol().expect("it has no sockets").router(plan.load.client.timeout, plan.seed);
         router.node_started(base::Time::ZERO, 0);
         router.deliver(base::Time::ZERO);
         (router.take_log().remove(0).to, base::NodeId(0).to_string())
@@ -71,7 +71,7 @@ fn the_effective_plan_is_its_own_effective_plan() {
         let source = PlanSource { name: "plan.toml", text: &first.effective, ..PlanSource::default() };
         let second = read(&source).unwrap_or_else(|error| panic!("{name}: {error}"));
         assert_eq!(second.effective, first.effective, "{name}");
-        assert_eq!(second.faults, first.faults, "{name}");
+        assert_eq!(second.schedule.faults, first.schedule.faults, "{name}");
         let parsed = Document::parse("plan.toml", &first.effective).expect("parses");
         assert_eq!(first.settings.document().effective(), parsed.effective(), "{name}: the tree is the text");
     }
@@ -84,7 +84,7 @@ fn every_plan_of_our_store_takes_every_workload() {
             let set = [("workload.kind".to_string(), workload.name.to_string())];
             let source = PlanSource { name: plan.name, text: plan.text, set: &set, seed: Some(1) };
             let read = read(&source).unwrap_or_else(|error| panic!("{}: {error}", plan.name));
-            assert_eq!(read.workload.name, workload.name);
+            assert_eq!(read.load.workload.name, workload.name);
         }
     }
     let set = [("workload.kind".to_string(), "set".to_string())];

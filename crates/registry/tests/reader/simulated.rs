@@ -51,6 +51,7 @@ static QUAKE: FaultKind = FaultKind {
     effect: "",
     reveals: "",
     evidence: "",
+    phrase: None,
     needs: &[Requirement::Root],
     options: &[],
     read: |_| Some(Arc::new(Quake)),
@@ -63,7 +64,7 @@ fn what_has_no_meaning_here_is_refused_by_name() {
     assert!(world(&quaking).is_ok());
     let spec = FaultSpec::new(&QUAKE, Arc::new(Quake), FaultTarget::All);
     let (at, lasts) = (Duration::ZERO, Duration::from_secs(1));
-    quaking.faults.push(Injection { id: 1, at, lasts, spec, seed: base::Seed(1) });
+    quaking.schedule.faults.push(Injection { id: 1, at, lasts, spec, seed: base::Seed(1) });
     assert!(refused(&quaking).contains("cannot do `quake`"), "{}", refused(&quaking));
     assert!(refused(&plan(&[("check.stop", "first-violation")])).contains("`check.stop`"));
     assert!(refused(&plan(&[("system.kind", "etcd")])).contains("`etcd`"));

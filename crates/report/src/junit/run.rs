@@ -99,7 +99,7 @@ fn fault_case(fault: &Fault) -> TestCase {
 }
 
 fn skipped_case(fault: &SkippedFault) -> TestCase {
-    let text = format!("cannot be injected here: {}; {}", fault.why, fault.way_out);
+    let text = format!("cannot be injected here: {}; {}", fault.why, fault.hint);
     TestCase::new(format!("#{} {} {}", fault.id, fault.kind, fault.target), TestStatus::Skipped, text)
 }
 

@@ -28,14 +28,14 @@ pub enum Access {
 /// Determines the access by trying it, without changing this process.
 pub fn access() -> Result<Access> {
     let refused = |what: &str, error: io::Error| {
-        let way_out = hint(Errno::from_io_error(&error), is_root(), &setting);
+        let hint = hint(Errno::from_io_error(&error), is_root(), &setting);
         // For a limit on namespaces the kernel says "No space left on device".
         let why = if error.kind() == io::ErrorKind::StorageFull {
             "their limit is reached".into()
         } else {
             error.to_string()
         };
-        Error::Privilege { what: format!("{what}: {why}"), way_out }
+        Error::Privilege { what: format!("{what}: {why}"), hint }
     };
     match in_new_network(|| Ok(())) {
         Ok(()) => Ok(Access::Privileged),
@@ -60,7 +60,7 @@ pub fn require_single_thread() -> Result<()> {
                 what:
                     "without root, network namespaces need a user namespace, which a process with threads cannot enter"
                         .into(),
-                way_out: "call `Namespaces::acquire_privilege` before starting any thread, or run as root",
+                hint: "call `Namespaces::acquire_privilege` before starting any thread, or run as root",
             });
         }
         std::thread::sleep(Duration::from_millis(1));

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use base::{Rng, Seed};
+use base::{Rng, Seed, Time};
 use history::{Answer, Datum, Function, Invocation, Outcome};
 
 use super::CUSTOM;
@@ -158,7 +158,7 @@ impl Generator for CustomGenerator {
         self.draw(operation, key, &mut rng)
     }
 
-    fn last(&self) -> Vec<Invocation> {
+    fn final_reads(&self) -> Vec<Invocation> {
         let mut reads = Vec::new();
         let mut unique = self.next_unique;
         for (key, record) in self.used_keys() {
@@ -192,7 +192,7 @@ impl Generator for CustomGenerator {
         true
     }
 
-    fn heard(&mut self, _process: u32, invoked: &Invocation, answer: &Answer) {
+    fn on_complete(&mut self, _process: u32, invoked: &Invocation, answer: &mut Answer, _now: Option<Time>) {
         let name = super::name(invoked).unwrap_or_default();
         let Some(index) = self.operations.all.iter().position(|operation| operation.name == name) else { return };
         let key = invoked.request.key;

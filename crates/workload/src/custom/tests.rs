@@ -14,11 +14,11 @@ fn generator(operations: Value) -> CustomGenerator {
 fn send(generator: &mut CustomGenerator, count: u32, succeeds: impl Fn(u32) -> bool) -> Vec<Invocation> {
     let send_one = |index: u32| {
         let invocation = generator.invocation(index.into(), 0);
-        let answer = match succeeds(index) {
+        let mut answer = match succeeds(index) {
             true => Answer::ok(Datum::map([("value", index.into())])),
             false => Completion::info(ErrorKind::Timeout).into(),
         };
-        generator.heard(0, &invocation, &answer);
+        generator.on_complete(0, &invocation, &mut answer, None);
         invocation
     };
     (0..count).map(send_one).collect()
@@ -41,7 +41,7 @@ fn earlier_results_are_of_the_same_key_and_are_all_read_at_the_end() {
         let order = &sent[argument(invoice, "order").unwrap()];
         assert_eq!((name(order), order.request.key), (Some("order"), invoice.request.key));
     }
-    let read = BTreeSet::from_iter(generator.last().iter().filter_map(|it| argument(it, "order")));
+    let read = BTreeSet::from_iter(generator.final_reads().iter().filter_map(|it| argument(it, "order")));
     assert_eq!(read, (0..250).filter(|index| name(&sent[*index]) == Some("order")).collect());
 }
 
@@ -76,7 +76,12 @@ fn an_earlier_result_takes_its_typed_form_along() {
     let mut generator =
         generator(json!([{"name": "open"}, {"name": "close", "arguments": {"id": {"earlier": ["open"]}}}]));
     let open = generator.invocation(0, 0);
-    generator.heard(0, &open, &Answer::ok(Datum::parse(r#"{"value":"a","typed":["bytes","a"]}"#).unwrap()));
+    generator.on_complete(
+        0,
+        &open,
+        &mut Answer::ok(Datum::parse(r#"{"value":"a","typed":["bytes","a"]}"#).unwrap()),
+        None,
+    );
     let close = generator.invocation(1, 0).body.to_string();
     assert_eq!(close, r#"{"name":"close","arguments":{"id":"a"},"typed":{"id":["bytes","a"]}}"#);
 }

@@ -16,7 +16,7 @@ fn final_polls_go_on_until_the_log_has_shown_its_last_acknowledged_record() {
     let mut logs = logs("keys = 2\nmix.assign = '100%'");
     let answer = |text: &str| Answer::ok(Datum::parse(text).unwrap());
     let send = Invocation::new("log", Function::Send, 0, Datum::Nil);
-    logs.heard(0, &send, &answer(r#"[["send",1,[4,99]]]"#));
+    logs.on_complete(0, &send, &mut answer(r#"[["send",1,[4,99]]]"#), None);
     let empty = answer(r#"[["poll",{}]]"#);
     assert_eq!(logs.follow_up(&logs.poll_from(0, 0), &empty), None);
     assert_eq!(
@@ -33,12 +33,12 @@ fn a_consumer_goes_on_after_what_it_saw_and_anew_from_what_was_committed() {
     assert_eq!(logs.poll(3).value(), parsed(r#"[["poll",{"0":0,"1":0}]]"#));
     assert!(logs.commit(3).is_none(), "there is nothing to commit");
     let poll = logs.poll(3);
-    logs.heard(3, &poll, &Answer::ok(parsed(r#"[["poll",{"1":[[4,7],[6,8]]}]]"#)));
+    logs.on_complete(3, &poll, &mut Answer::ok(parsed(r#"[["poll",{"1":[[4,7],[6,8]]}]]"#)), None);
     assert_eq!(logs.poll(3).value(), parsed(r#"[["poll",{"0":0,"1":7}]]"#));
     assert_eq!(logs.commit(3).unwrap().value(), parsed(r#"{"1":7}"#));
     let anew = logs.invocation(0, 3);
     assert_eq!((anew.request.function, anew.value()), (Function::Assign, parsed("[0,1]")));
-    logs.heard(3, &anew, &Answer::ok(parsed(r#"{"1":6}"#)));
+    logs.on_complete(3, &anew, &mut Answer::ok(parsed(r#"{"1":6}"#)), None);
     assert_eq!(logs.poll(3).value(), parsed(r#"[["poll",{"0":0,"1":6}]]"#));
     assert!(logs.commit(3).is_none());
 }
@@ -48,17 +48,17 @@ fn a_consumer_with_its_own_position_joins_first_and_after_each_error() {
     let mut logs = logs("keys = 2\nmix = { poll = '50%', subscribe = '25%', assign = '25%' }");
     let subscribe = logs.poll(0);
     assert_eq!((subscribe.request.function, subscribe.value()), (Function::Subscribe, parsed("[0,1]")));
-    logs.heard(0, &subscribe, &Answer::ok(Datum::Nil));
+    logs.on_complete(0, &subscribe, &mut Answer::ok(Datum::Nil), None);
     let poll = logs.poll(0);
     assert_eq!(poll.value(), parsed(r#"[["poll"]]"#));
     let records = Answer::ok(parsed(r#"[["poll",{"1":[[4,7]]}]]"#));
-    logs.heard(0, &poll, &records);
+    logs.on_complete(0, &poll, &mut records.clone(), None);
     assert_eq!(logs.commit(0).unwrap().value(), parsed(r#"{"1":5}"#));
-    logs.heard(0, &poll, &Completion::fail(ErrorKind::Timeout).into());
+    logs.on_complete(0, &poll, &mut Completion::fail(ErrorKind::Timeout).into(), None);
     assert_eq!(logs.poll(0), subscribe);
 
-    logs.heard(0, &logs.join(Function::Assign), &Answer::ok(parsed(r#"{"0":0,"1":0}"#)));
-    logs.heard(0, &poll, &records);
+    logs.on_complete(0, &logs.join(Function::Assign), &mut Answer::ok(parsed(r#"{"0":0,"1":0}"#)), None);
+    logs.on_complete(0, &poll, &mut records.clone(), None);
     assert!(logs.commit(0).is_none(), "it is no member of the group");
 }
 

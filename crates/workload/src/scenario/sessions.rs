@@ -110,6 +110,18 @@ impl Sessions {
         Request { function: self.script.steps[first].function(), key: first as u32, ..Request::read(0) }
     }
 
+    /// The names of all steps, in the order of their keys.
+    pub(crate) fn step_names(&self) -> Vec<StepName> {
+        self.script.steps.iter().map(|step| step.name.clone()).collect()
+    }
+
+    /// Whether the load is expected to send the step at this index of [`Generator::steps`].
+    pub fn schedules_step(&self, step: usize) -> bool {
+        let mut owners = self.script.scenarios.iter().filter(|scenario| scenario.steps.contains(&step));
+        owners.any(|scenario| scenario.weight > 0.0 || scenario.users.is_some_and(|users| users > 0))
+            || self.loads().iter().any(|load| self.script.scenarios[load.scenario].steps.contains(&step))
+    }
+
     /// The schedule (optional, once per user) of the step at this index of [`Generator::steps`].
     pub fn schedule(&self, step: usize) -> StepSchedule {
         self.script.steps[step].schedule
@@ -263,12 +275,12 @@ fn assign_users(script: &Script) -> Vec<usize> {
 
 impl Generator for Sessions {
     /// The first step of iteration `index`, for recording an iteration that was never sent.
-    fn request(&mut self, index: u64) -> Request {
+    fn unsent_request(&mut self, index: u64) -> Request {
         self.first_request(index, usize::MAX)
     }
 
     /// Whether any step invokes this function.
-    fn asks(&self, function: Function) -> bool {
+    fn invokes(&self, function: Function) -> bool {
         self.script.steps.iter().any(|step| step.function() == function)
     }
 
@@ -284,7 +296,7 @@ impl Generator for Sessions {
             self.end_iteration(user_index);
         }
         let user = &self.users[user_index];
-        (user.step.is_none() || !user.pause.is_zero()).then(|| self.rest(process))
+        (user.step.is_none() || !user.pause.is_zero()).then(|| self.think_time(process))
     }
 
     /// Calls `prepare` if the caller has not. Falls back to the first step if no step is due.
@@ -305,12 +317,12 @@ impl Generator for Sessions {
     }
 
     /// The operations before the load: the audit steps.
-    fn first(&self) -> Vec<Invocation> {
+    fn initial_operations(&self) -> Vec<Invocation> {
         self.audit_invocations()
     }
 
     /// The final reads: the audit steps again.
-    fn last(&self) -> Vec<Invocation> {
+    fn final_reads(&self) -> Vec<Invocation> {
         self.audit_invocations()
     }
 
@@ -323,24 +335,14 @@ impl Generator for Sessions {
         None
     }
 
-    fn schedules_step(&self, step: usize) -> bool {
-        let mut owners = self.script.scenarios.iter().filter(|scenario| scenario.steps.contains(&step));
-        owners.any(|scenario| scenario.weight > 0.0 || scenario.users.is_some_and(|users| users > 0))
-            || self.loads().iter().any(|load| self.script.scenarios[load.scenario].steps.contains(&step))
-    }
-
     /// Requests completion callbacks: users extract values from responses and branch on them.
     fn listens(&self) -> bool {
         true
     }
 
-    /// Completion callback for callers without a clock: uses the user's last known time.
-    fn heard(&mut self, process: u32, invoked: &Invocation, answer: &Answer) {
-        let now = self.user(process as usize).now;
-        self.complete(process, invoked, &mut answer.clone(), now);
-    }
-
-    fn complete(&mut self, process: u32, _invoked: &Invocation, answer: &mut Answer, now: Time) {
+    /// Without a time, the user keeps its last known one.
+    fn on_complete(&mut self, process: u32, _invoked: &Invocation, answer: &mut Answer, now: Option<Time>) {
+        let now = now.unwrap_or_else(|| self.user(process as usize).now);
         let Some(user) = self.users.get_mut(process as usize) else { return };
         user.now = now;
         user.complete(&self.script, &mut self.pools, answer);
@@ -358,21 +360,12 @@ impl Generator for Sessions {
     }
 
     /// The user's think time, and the index of the iteration to continue after it.
-    fn rest(&self, process: u32) -> Continuation {
+    fn think_time(&self, process: u32) -> Continuation {
         let user = self.users.get(process as usize);
         user.map_or_else(Continuation::default, |user| Continuation { pause: user.pause, then: user.index })
     }
 
-    fn steps(&self) -> Vec<StepName> {
-        self.script.steps.iter().map(|step| step.name.clone()).collect()
-    }
-
     fn keep_rows(&mut self, first: usize, stride: usize) {
         self.pools.iter_mut().zip(&self.script.data).for_each(|(pool, data)| pool.keep(data, first, stride));
-    }
-
-    /// The user limit: the size and name of the smallest unshared data set (one row per user).
-    fn most_users(&self) -> Option<(usize, String)> {
-        self.row_demands(1).into_iter().map(|(name, rows, _)| (rows, name)).min_by_key(|(rows, _)| *rows)
     }
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use base::{Seed, mix};
+use base::{Seed, Time, mix};
 use history::{Answer, Datum, Function, Invocation};
 use plan::Table;
 
@@ -50,13 +50,13 @@ impl Generator for ElementGenerator {
         true
     }
 
-    fn heard(&mut self, _process: u32, invoked: &Invocation, answer: &Answer) {
+    fn on_complete(&mut self, _process: u32, invoked: &Invocation, answer: &mut Answer, _now: Option<Time>) {
         if invoked.request.function == Function::Add && answer.is_ok() {
             self.added.insert(invoked.request.key, answer.body.get("id").cloned());
         }
     }
 
-    fn last(&self) -> Vec<Invocation> {
+    fn final_reads(&self) -> Vec<Invocation> {
         self.added.iter().map(read).collect()
     }
 

@@ -90,7 +90,7 @@ impl Generator for Scans {
         self.inserted
     }
 
-    fn last(&self) -> Vec<Invocation> {
+    fn final_reads(&self) -> Vec<Invocation> {
         (0..self.record_count).step_by(50).map(|first| scan(first..(first + 50).min(self.record_count))).collect()
     }
 }
@@ -116,6 +116,6 @@ mod tests {
         }
         assert_eq!((inserted, scans.record_count), (1_500, 1_500), "five hundred first, then one in twenty");
         assert!((5.3..5.7).contains(&(read as f64 / 19_000.0)), "{read}");
-        assert_eq!(scans.last().len(), 30);
+        assert_eq!(scans.final_reads().len(), 30);
     }
 }

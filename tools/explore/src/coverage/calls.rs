@@ -1,4 +1,4 @@
-//! The calls between services that the trials have shown, and the faults that each has had.
+//! The calls between services that the runs have shown, and the faults that each has had.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::case::{Case, DrawnFault};
 use crate::coverage::services::ServiceGraph;
 use crate::kinds::Kind;
+use crate::search_run::{Outcome, SearchRun};
 use crate::space::BasePlan;
-use crate::trial::{Outcome, Trial};
 
 /// The turns of a link count as one call, since their numbers on a pooled connection never come again.
 pub(crate) const ANY_TURN: &str = "any turn";
@@ -76,13 +76,13 @@ pub(crate) struct CallTries {
 }
 
 impl CallCoverage {
-    /// Leaves the trial only the profiles that change something. Returns whether a call has had its
+    /// Leaves the run only the profiles that change something. Returns whether a call has had its
     /// first fault of some kind.
-    pub(crate) fn add(&mut self, trial: &mut Trial) -> bool {
-        trial.call_profiles.retain(|profile| self.add_profile(profile));
-        let has_failed = matches!(trial.outcome, Outcome::Failed(_));
+    pub(crate) fn add(&mut self, run: &mut SearchRun) -> bool {
+        run.reach.call_profiles.retain(|profile| self.add_profile(profile));
+        let has_failed = matches!(run.outcome, Outcome::Failed(_));
         let mut has_first_hit = false;
-        for fault in new_faults(&trial.case) {
+        for fault in new_faults(&run.case) {
             let Some(tries) = self.tries_mut(fault) else { continue };
             tries.running = tries.running.saturating_sub(1);
             if fault.began_ms.is_some() {
@@ -141,12 +141,12 @@ impl CallCoverage {
         let mut targets = Vec::from_iter(self.profiles.values().filter(|profile| is_on_link(&profile.call)));
         // A cluster with several roles has only heartbeats, and protocols of its own.
         let serves_request = |it: &&CallProfile| it.origin == CallOrigin::Request && it.call.name != ANY_TURN;
-        if plan.applications.is_empty() && !targets.iter().any(serves_request) {
+        if plan.nodes.applications.is_empty() && !targets.iter().any(serves_request) {
             targets.clear();
         }
         targets.extend(self.profiles.values().filter(|profile| profile.call.from == CLIENTS));
         // That workload breaks the calls of its requests itself.
-        if plan.has_api {
+        if plan.api.is_tested {
             targets.retain(|profile| profile.origin == CallOrigin::Background);
         }
         targets

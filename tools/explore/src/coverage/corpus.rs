@@ -4,8 +4,8 @@
 
 use crate::case::{Case, DrawnFault};
 use crate::coverage::is_reached;
+use crate::search_run::SearchRun;
 use crate::space::BasePlan;
-use crate::trial::Trial;
 
 /// Mutations of mutations grow longer, up to so many times the plan's load.
 const MAX_LOAD_FACTOR: u64 = 4;
@@ -22,24 +22,25 @@ pub(crate) struct CorpusEntry {
 }
 
 impl Corpus {
-    /// Takes a trial that has only its new points, functions and assertions.
-    pub(crate) fn add(&mut self, trial: &Trial, plan: &BasePlan) {
-        let late = trial.modules.values().flat_map(|module| &module.late);
+    /// Takes a run that has only its new points, functions and assertions.
+    pub(crate) fn add(&mut self, run: &SearchRun, plan: &BasePlan) {
+        let late = run.reach.modules.values().flat_map(|module| &module.late);
         let mut functions = Vec::from_iter(late.map(|(name, at_ms)| (*at_ms, name.clone())));
         functions.sort();
         let mut moments = Vec::from_iter(functions.iter().map(|(at_ms, _)| *at_ms));
-        moments.extend(trial.points.iter().filter_map(|point| point.samples.iter().filter_map(|it| it.at_ms).min()));
+        moments
+            .extend(run.reach.points.iter().filter_map(|point| point.samples.iter().filter_map(|it| it.at_ms).min()));
         // An assertion has no time, but a fault has probably led to it.
-        if trial.assertions.iter().any(is_reached) {
-            moments.extend(trial.case.effective_faults().map(DrawnFault::end_ms));
+        if run.reach.assertions.iter().any(is_reached) {
+            moments.extend(run.case.effective_faults().map(DrawnFault::end_ms));
         }
-        let exclusive = trial.case.faults.iter().filter(|fault| fault.kind.is_exclusive());
-        let end_ms = exclusive.map(|fault| fault.at_ms).fold(MAX_LOAD_FACTOR * plan.load_ms, u64::min);
+        let exclusive = run.case.faults.iter().filter(|fault| fault.kind.is_exclusive());
+        let end_ms = exclusive.map(|fault| fault.at_ms).fold(MAX_LOAD_FACTOR * plan.times.load_ms, u64::min);
         moments.retain(|at_ms| *at_ms < end_ms);
         moments.sort_unstable();
         moments.dedup();
-        if trial.is_repeatable() && plan.is_traced && !moments.is_empty() {
-            self.0.push(CorpusEntry { case: trial.case.clone(), moments, functions });
+        if run.is_repeatable() && plan.testbed.is_traced && !moments.is_empty() {
+            self.0.push(CorpusEntry { case: run.case.clone(), moments, functions });
         }
     }
 

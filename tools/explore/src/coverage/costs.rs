@@ -8,8 +8,8 @@ use virtual_backend::cost::CostPart;
 
 use crate::coverage::rates::GROWTH_DIVISOR;
 use crate::running::first_run::SavedStartUse;
+use crate::search_run::SearchRun;
 use crate::space::BasePlan;
-use crate::trial::Trial;
 
 /// What a run costs besides its nodes. Costs are in system calls, which a busy machine does not change.
 pub(crate) const RUN_COST: f64 = 2_000.0;
@@ -34,7 +34,7 @@ const PARTS: [(CostPart, &str); 6] = [
     (CostPart::End, "recovery"),
 ];
 
-/// Sums over the trials that have recorded their costs.
+/// Sums over the runs that have recorded their costs.
 #[derive(Default)]
 pub(crate) struct SearchCosts {
     /// These three are the choices of the first run.
@@ -55,37 +55,37 @@ pub(crate) struct SearchCosts {
 }
 
 impl SearchCosts {
-    pub(crate) fn add(&mut self, trial: &Trial) {
-        if let Some(saved_start) = &trial.saved_start {
+    pub(crate) fn add(&mut self, run: &SearchRun) {
+        if let Some(saved_start) = &run.saved_start {
             self.saved_start = saved_start.clone();
         }
-        if trial.saved_start.is_some() && trial.number == 0 {
-            self.takes_shortcuts = trial.case.takes_shortcuts;
+        if run.saved_start.is_some() && run.number == 0 {
+            self.takes_shortcuts = run.case.takes_shortcuts;
         }
-        self.has_begun_light |= trial.is_light;
-        if trial.cost.calls.is_empty() {
+        self.has_begun_light |= run.work.is_light;
+        if run.work.cost.calls.is_empty() {
             return;
         }
         self.runs += 1;
-        self.restored_runs += u64::from(trial.cost.is_restored);
-        self.seconds += trial.seconds;
-        self.calls_before_load += trial.cost.calls_before_load;
-        let until_load_end = trial.cost.calls_until_load_end.unwrap_or(trial.calls);
-        self.calls_in_load += until_load_end.saturating_sub(trial.cost.calls_before_load);
-        self.calls_after_load += trial.calls.saturating_sub(until_load_end);
-        self.load_ms += trial.load_ms;
-        trial.cost.seconds.iter().for_each(|(part, seconds)| *self.by_part.entry(*part).or_default() += seconds);
-        trial.cost.calls.iter().for_each(|(node, calls)| *self.calls.entry(node.clone()).or_default() += calls);
-        self.overlay_error.clone_from(&trial.cost.overlay_error);
+        self.restored_runs += u64::from(run.work.cost.is_restored);
+        self.seconds += run.seconds;
+        self.calls_before_load += run.work.cost.calls_before_load;
+        let until_load_end = run.work.cost.calls_until_load_end.unwrap_or(run.calls);
+        self.calls_in_load += until_load_end.saturating_sub(run.work.cost.calls_before_load);
+        self.calls_after_load += run.calls.saturating_sub(until_load_end);
+        self.load_ms += run.work.load_ms;
+        run.work.cost.seconds.iter().for_each(|(part, seconds)| *self.by_part.entry(*part).or_default() += seconds);
+        run.work.cost.calls.iter().for_each(|(node, calls)| *self.calls.entry(node.clone()).or_default() += calls);
+        self.overlay_error.clone_from(&run.work.cost.overlay_error);
     }
 
     /// How many rounds of faults the next run should have. One is as long as the plan's load.
     pub(crate) fn rounds(&self, plan: &BasePlan, time_left: Duration) -> u64 {
         let is_boot_dear = self.calls_before_load >= DEAR_BOOT_CALLS * self.runs.max(1);
-        if !plan.has_steady_load || !self.takes_shortcuts || !is_boot_dear {
+        if !plan.load.is_steady || !self.takes_shortcuts || !is_boot_dear {
             return 1;
         }
-        let rounds_so_far = self.load_ms.max(1) as f64 / plan.load_ms as f64;
+        let rounds_so_far = self.load_ms.max(1) as f64 / plan.times.load_ms as f64;
         let fixed_calls = RUN_COST + (self.calls_before_load + self.calls_after_load) as f64 / self.runs as f64;
         let mut wanted = (LOAD_FACTOR * fixed_calls * rounds_so_far / self.calls_in_load.max(1) as f64).ceil();
         if self.has_begun_light {
@@ -123,7 +123,9 @@ impl SearchCosts {
         let starts_anew = 2 * self.restored_runs < self.runs;
         let boot = self.of(CostPart::Boot) / self.runs.max(1) as f64;
         match &self.saved_start {
-            SavedStartUse::Impossible(why) if starts_anew && (plan.has_containers || is_large(CostPart::Boot)) => {
+            SavedStartUse::Impossible(why)
+                if starts_anew && (plan.testbed.has_containers || is_large(CostPart::Boot)) =>
+            {
                 hints.push(format!("each run pays for the first start, because {why}"));
             }
             SavedStartUse::All | SavedStartUse::Most if starts_anew && self.runs > 2 => hints.push(
@@ -146,7 +148,7 @@ impl SearchCosts {
         }
         let of_clients = self.calls.get("clients").copied().unwrap_or(0) as f64;
         if of_clients > MIN_HINT_SHARE * self.calls.values().sum::<u64>() as f64 {
-            let remedy = match plan.has_tests {
+            let remedy = match plan.load.has_tests {
                 true => "give tests a longer `pause`, and probe with requests",
                 false => "a built-in client, and probes with requests, cost less",
             };
@@ -172,13 +174,14 @@ mod tests {
     fn a_busy_machine_does_not_change_the_rounds() {
         let plan = cluster("");
         let rounds = |boot_seconds| {
-            let mut trial = Trial { calls: 18_000, load_ms: plan.load_ms, ..passed_run() };
-            trial.cost.calls.insert("n1".into(), trial.calls);
-            trial.cost.calls_before_load = 8_000;
-            trial.add_seconds(CostPart::Boot, boot_seconds);
-            trial.add_seconds(CostPart::Load, 1.0);
+            let mut run = SearchRun { calls: 18_000, ..passed_run() };
+            run.work.load_ms = plan.times.load_ms;
+            run.work.cost.calls.insert("n1".into(), run.calls);
+            run.work.cost.calls_before_load = 8_000;
+            run.add_seconds(CostPart::Boot, boot_seconds);
+            run.add_seconds(CostPart::Load, 1.0);
             let mut costs = SearchCosts { takes_shortcuts: true, ..SearchCosts::default() };
-            costs.add(&trial);
+            costs.add(&run);
             costs.rounds(&plan, Duration::from_secs(100))
         };
         assert_eq!([0.2, 3.0].map(rounds), [5, 5]);

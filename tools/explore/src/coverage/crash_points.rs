@@ -1,4 +1,4 @@
-//! The crash points that the trials have shown, how to reach each again, and which is tried next.
+//! The crash points that the runs have shown, how to reach each again, and which is tried next.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,8 +7,8 @@ use base::Rng;
 use virtual_backend::events::{CrashPoint, Occurrence};
 
 use crate::case::{Case, Failpoint};
+use crate::search_run::SearchRun;
 use crate::space::BasePlan;
-use crate::trial::Trial;
 
 /// How many witnesses a point keeps. Later runs replace them, so that their settings vary.
 const MAX_WITNESSES: usize = 9;
@@ -85,15 +85,15 @@ impl CrashPoints {
     }
 
     /// Returns whether a fault has begun at a promising failpoint for the first time.
-    pub(crate) fn add(&mut self, trial: &Trial, plan: &BasePlan) -> bool {
-        let case = Arc::new(trial.case.clone());
-        self.has_power_cuts = plan.kinds.iter().any(|kind| kind.loses_unsynced_writes());
-        self.has_application = !plan.applications.is_empty();
+    pub(crate) fn add(&mut self, run: &SearchRun, plan: &BasePlan) -> bool {
+        let case = Arc::new(run.case.clone());
+        self.has_power_cuts = plan.faults.kinds.iter().any(|kind| kind.loses_unsynced_writes());
+        self.has_application = !plan.nodes.applications.is_empty();
         // Up to its aimed fault, a run only repeats its witness.
         let aimed_ms = case.aimed_fault().and_then(|fault| fault.began_ms);
         let may_repeat =
-            trial.is_repeatable() && case.faults.iter().filter(|it| it.from_start).count() < MAX_AIMED_FAULTS;
-        for point in &trial.points {
+            run.is_repeatable() && case.faults.iter().filter(|it| it.from_start).count() < MAX_AIMED_FAULTS;
+        for point in &run.reach.points {
             let known = self.points.entry(failpoint(point, false)).or_default();
             (known.count, known.runs) = (known.count + point.count, known.runs + 1);
             known.is_in_load |= point.samples.iter().any(|it| it.at_ms.is_some());
@@ -103,14 +103,14 @@ impl CrashPoints {
             let witness = |it: &Occurrence| Witness {
                 case: Arc::clone(&case),
                 occurrence: it.clone(),
-                calls: trial.calls_until(it.at_ms),
+                calls: run.calls_until(it.at_ms),
             };
             let witnesses: Vec<Witness> = usable.map(witness).collect();
             witnesses.into_iter().for_each(|witness| known.add_witness(witness));
         }
         let mut has_hit_new = false;
         let repeated = repeated_failpoints(&case, aimed_ms);
-        for point in trial.failpoints_hit() {
+        for point in run.failpoints_hit() {
             if !repeated.contains(&point) {
                 self.count_try(&point);
             }

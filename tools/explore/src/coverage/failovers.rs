@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::kinds::Kind;
-use crate::space::BasePlan;
-use crate::trial::Trial;
+use crate::search_run::SearchRun;
+use crate::space::{BasePlan, FailureModel};
 
 /// The lengths before anything is known.
 const FIRST_OUTAGE_MS: u64 = 5_000;
@@ -57,9 +57,9 @@ pub(crate) struct FailoverTimes {
 }
 
 impl FailoverTimes {
-    pub(crate) fn add(&mut self, trial: &Trial) {
-        self.count += trial.failovers;
-        self.outages.extend(trial.outages.iter().cloned());
+    pub(crate) fn add(&mut self, run: &SearchRun) {
+        self.count += run.effects.failovers;
+        self.outages.extend(run.effects.outages.iter().cloned());
     }
 
     pub(crate) fn usual_failover_ms(&self) -> Option<u64> {
@@ -75,17 +75,17 @@ impl FailoverTimes {
     }
 
     /// A length that outlasts a failover. It depends on the kind: peers notice a closed socket sooner than silence.
-    pub(crate) fn outage_ms(&self, kind: Kind, plan: &BasePlan) -> u64 {
+    pub(crate) fn outage_ms(&self, kind: Kind, model: &FailureModel) -> u64 {
         // One lucky election must not make all faults of its kind too short.
         let learnt = self.failover_ms_after(kind).max(self.usual_failover_ms());
         let sufficient = self.outages.iter().filter_map(Outage::sufficient_ms).min();
-        learnt.map(with_margin).or(sufficient).or(plan.scheduled_failover_ms).unwrap_or(FIRST_OUTAGE_MS)
+        learnt.map(with_margin).or(sufficient).or(model.scheduled_failover_ms).unwrap_or(FIRST_OUTAGE_MS)
     }
 
     /// The same for any kind.
     pub(crate) fn longest_outage_ms(&self, plan: &BasePlan) -> u64 {
-        let kinds = plan.kinds.iter().filter(|kind| kind.causes_failover);
-        kinds.map(|kind| self.outage_ms(kind, plan)).max().unwrap_or(FIRST_OUTAGE_MS)
+        let kinds = plan.faults.kinds.iter().filter(|kind| kind.causes_failover);
+        kinds.map(|kind| self.outage_ms(kind, &plan.faults)).max().unwrap_or(FIRST_OUTAGE_MS)
     }
 
     /// A pause that outlasts a catch-up.
@@ -124,7 +124,7 @@ mod tests {
         let mut times = FailoverTimes::default();
         times.add(&run_with_outage(Takeover::Within(15_000)));
         times.add(&run_with_outage(Takeover::Within(20_000)));
-        assert_eq!(times.outage_ms(&KILL, &cluster("")), 15_000);
+        assert_eq!(times.outage_ms(&KILL, &cluster("").faults), 15_000);
     }
 
     #[test]

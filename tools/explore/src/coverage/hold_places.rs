@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use virtual_backend::activity::ReachedFunctions;
 
 use crate::case::Case;
+use crate::search_run::SearchRun;
 use crate::space::BasePlan;
-use crate::trial::Trial;
 
 /// Parts of names that suggest shared state.
 const SYNCHRONIZATION_WORDS: [&str; 16] = [
@@ -65,16 +65,16 @@ pub(crate) struct HoldPlaces {
 }
 
 impl HoldPlaces {
-    /// Leaves the trial only what is new.
-    pub(crate) fn add(&mut self, trial: &mut Trial, plan: &BasePlan) {
-        self.threads = self.threads.max(trial.threads);
+    /// Leaves the run only what is new.
+    pub(crate) fn add(&mut self, run: &mut SearchRun, plan: &BasePlan) {
+        self.threads = self.threads.max(run.threads);
         if self.operations_per_second == 0 {
-            let operations = trial.operations * trial.rate_divisor(plan);
-            self.operations_per_second = (1000 * operations).div_ceil(trial.load_ms.max(1));
-            self.latency_us = trial.latency_us;
+            let operations = run.work.operations * run.rate_divisor(&plan.load);
+            self.operations_per_second = (1000 * operations).div_ceil(run.work.load_ms.max(1));
+            self.latency_us = run.work.latency_us;
         }
         let is_first = self.modules.is_empty();
-        for (name, module) in &mut trial.modules {
+        for (name, module) in &mut run.reach.modules {
             let (count, known) = self.modules.entry(name.clone()).or_default();
             *count = module.functions;
             module.reached.retain(|function| known.insert(function.clone()));
@@ -86,10 +86,10 @@ impl HoldPlaces {
                 }
             }
         }
-        trial.modules.retain(|_, module| !module.reached.is_empty());
+        run.reach.modules.retain(|_, module| !module.reached.is_empty());
         let calls = self.classes.entry(PlaceClass::SystemCall).or_default();
-        trial.holdable_calls.retain(|call| !calls.contains(call));
-        calls.extend(trial.holdable_calls.iter().cloned());
+        run.reach.holdable_calls.retain(|call| !calls.contains(call));
+        calls.extend(run.reach.holdable_calls.iter().cloned());
         self.classes.retain(|_, places| !places.is_empty());
     }
 

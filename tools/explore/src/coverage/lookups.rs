@@ -20,7 +20,7 @@ pub(super) fn targets(plan: &BasePlan, services: &ServiceGraph) -> Vec<String> {
 /// The links that may be broken, and whose source has looked up their target. Real time shows no lookups.
 pub(crate) fn named_links(plan: &BasePlan, services: &ServiceGraph) -> Vec<Link> {
     let mut links = services.links_to_break(plan);
-    links.retain(|link| plan.has_containers && (!plan.is_traced || services.lookups.contains(link)));
+    links.retain(|link| plan.testbed.has_containers && (!plan.testbed.is_traced || services.lookups.contains(link)));
     links
 }
 
@@ -28,14 +28,15 @@ pub(crate) fn named_links(plan: &BasePlan, services: &ServiceGraph) -> Vec<Link>
 fn may_lose_lookups(node: &String, plan: &BasePlan, services: &ServiceGraph) -> bool {
     let mut peers = services.lookups.iter().filter(|(from, to)| from == node && to != node).map(|(_, to)| to);
     let may_break = |peer: &String| {
-        !services.are_replicas(node, peer, plan) && (plan.targets.contains(node) || plan.targets.contains(peer))
+        !services.are_replicas(node, peer, plan)
+            && (plan.nodes.targets.contains(node) || plan.nodes.targets.contains(peer))
     };
-    !plan.runs_tests(node) && peers.all(may_break)
+    !plan.nodes.runs_tests(node) && peers.all(may_break)
 }
 
 /// Only the clients find a moved node without its name.
 fn may_move(node: &String, plan: &BasePlan, services: &ServiceGraph) -> bool {
     let mut users = services.links.iter().filter(|(from, to)| to == node && from != "clients");
     let can_follow = |link: &Link| services.lookups.contains(link) && !services.are_replicas(&link.0, node, plan);
-    plan.targets.contains(node) && plan.movable_nodes.contains(node) && users.all(can_follow)
+    plan.nodes.targets.contains(node) && plan.nodes.movable.contains(node) && users.all(can_follow)
 }

@@ -1,4 +1,4 @@
-//! What the trials of a search have shown. Later cases are drawn from that.
+//! What the runs of a search have shown. Later cases are drawn from that.
 //!
 //! - `calls`, `crash_points`, `hold_places`, `services` and `lookups`: where faults can go, and where they have been.
 //! - `test_places`: where the threads of test commands can be held.
@@ -44,8 +44,8 @@ use crate::coverage::test_places::TestPlaces;
 use crate::coverage::tried_kinds::TriedKinds;
 use crate::kinds::{KILL, Kind, Targets};
 use crate::running::value_size;
+use crate::search_run::{Outcome, SearchRun};
 use crate::space::BasePlan;
-use crate::trial::{Outcome, Trial};
 
 /// A setting is given up after this many runs without a verdict, if no run with it had one.
 const MAX_UNDECIDED_RUNS: u32 = 3;
@@ -85,7 +85,7 @@ pub(crate) struct Coverage {
     pub rates: RateCosts,
 }
 
-/// Where the faults of a trial were among the first.
+/// Where the faults of a run were among the first.
 #[derive(Default)]
 pub(crate) struct Novelty {
     pub has_hit_new_point: bool,
@@ -96,55 +96,55 @@ pub(crate) struct Novelty {
 }
 
 impl Coverage {
-    /// Adds a trial, and removes from it what was known already, so that each is stored once.
-    pub(crate) fn add(&mut self, trial: &mut Trial, plan: &BasePlan) -> Novelty {
+    /// Adds a run, and removes from it what was known already, so that each is stored once.
+    pub(crate) fn add(&mut self, run: &mut SearchRun, plan: &BasePlan) -> Novelty {
         // Its load has no fixed length, so no fault can be aimed at a moment of it.
-        if trial.case.names_operations() {
-            let failed = trial.api_findings.iter().map(|finding| finding.operations.clone());
-            if trial.case.pairs().is_empty() {
+        if run.case.names_operations() {
+            let failed = run.api.findings.iter().map(|finding| finding.operations.clone());
+            if run.case.pairs().is_empty() {
                 self.failed_writes.extend(failed.flatten());
             } else {
                 self.failed_pairs.extend(failed);
             }
-            self.services.add_api_hits(trial);
-            self.suspects.add(trial);
-            trial.points.clear();
-            trial.call_profiles.clear();
+            self.services.add_api_hits(run);
+            self.suspects.add(run);
+            run.reach.points.clear();
+            run.reach.call_profiles.clear();
             return Novelty::default();
         }
-        let mut is_new = Vec::from_iter(trial.points.iter().map(|point| !self.points.is_known(point))).into_iter();
-        let has_hit_new_point = self.points.add(trial, plan);
-        let has_hit_new_target = self.services.add(trial);
-        self.costs.add(trial);
-        self.can_compare_replicas |= trial.has_compared_replicas && plan.is_traced;
-        self.moves.add(trial);
-        self.occasions.add(trial);
-        trial.points.retain(|_| is_new.next() == Some(true));
-        trial.assertions.retain(|new| {
+        let mut is_new = Vec::from_iter(run.reach.points.iter().map(|point| !self.points.is_known(point))).into_iter();
+        let has_hit_new_point = self.points.add(run, plan);
+        let has_hit_new_target = self.services.add(run);
+        self.costs.add(run);
+        self.can_compare_replicas |= run.effects.has_compared_replicas && plan.testbed.is_traced;
+        self.moves.add(run);
+        self.occasions.add(run);
+        run.reach.points.retain(|_| is_new.next() == Some(true));
+        run.reach.assertions.retain(|new| {
             let key = (new.kind.clone(), new.message.clone());
             let is_new = self.assertions.get(&key).is_none_or(|known| !is_reached(known) && is_reached(new));
             self.assertions.extend(is_new.then(|| (key, new.clone())));
             is_new
         });
-        self.functions.add(trial, plan);
-        self.test_places.add(trial);
-        self.failovers.add(trial);
-        self.corpus.add(trial, plan);
-        if trial.may_stay_overloaded() {
-            self.unrecovered.push(trial.case.clone());
+        self.functions.add(run, plan);
+        self.test_places.add(run);
+        self.failovers.add(run);
+        self.corpus.add(run, plan);
+        if run.may_stay_overloaded() {
+            self.unrecovered.push(run.case.clone());
         }
-        self.dropped_sizes.extend(trial.dropped_size.clone());
-        let is_decided = matches!(trial.outcome, Outcome::Passed | Outcome::Failed(_));
-        for (key, value) in &trial.case.settings {
+        self.dropped_sizes.extend(run.failure.dropped_size.clone());
+        let is_decided = matches!(run.outcome, Outcome::Passed | Outcome::Failed(_));
+        for (key, value) in &run.case.settings {
             self.settings.entry((key.clone(), value.clone())).or_default()[usize::from(is_decided)] += 1;
         }
-        self.rates.add(trial, plan);
-        self.tried_kinds.add(&trial.case);
+        self.rates.add(run, &plan.load);
+        self.tried_kinds.add(&run.case);
         Novelty {
             has_hit_new_point,
             has_hit_new_target,
-            has_hit_new_call: self.calls.add(trial),
-            has_held_at_new_place: self.functions.has_new_place(&trial.case),
+            has_hit_new_call: self.calls.add(run),
+            has_held_at_new_place: self.functions.has_new_place(&run.case),
         }
     }
 
@@ -194,17 +194,17 @@ impl Coverage {
             | Targets::NodesOrLink
             | Targets::SomeNodesOrLink
             | Targets::Link => {
-                !plan.only_between_services.contains(kind) || !self.services.links_to_break(plan).is_empty()
+                !plan.faults.only_between_services.contains(kind) || !self.services.links_to_break(plan).is_empty()
             }
         };
-        plan.kinds.iter().copied().filter(is_possible).collect()
+        plan.faults.kinds.iter().copied().filter(is_possible).collect()
     }
 
     /// The nodes that a fault of this kind may hit.
     pub(crate) fn nodes_for(&self, kind: Kind, plan: &BasePlan) -> Vec<String> {
         match kind.targets {
-            Targets::Actions => plan.actions.keys().cloned().collect(),
-            Targets::Workers => self.services.with_workers(plan),
+            Targets::Actions => plan.nodes.actions.keys().cloned().collect(),
+            Targets::Workers => self.services.with_workers(&plan.nodes),
             Targets::LookupSource => lookups::sources(plan, &self.services),
             Targets::LookupTarget => lookups::targets(plan, &self.services),
             _ if *kind == KILL => plan.nodes_to_kill(None),
@@ -215,18 +215,22 @@ impl Coverage {
             | Targets::SomeNodesOrLink
             | Targets::Link
             | Targets::HttpLink
-            | Targets::Threads => plan.targets.clone(),
+            | Targets::Threads => plan.nodes.targets.clone(),
         }
     }
 
     /// For each target that has replicas among the targets: all of those, with itself.
     pub(crate) fn replica_groups(&self, plan: &BasePlan) -> Vec<Vec<String>> {
-        let members = Vec::from_iter(plan.targets.iter().filter(|node| !plan.applications.contains(node)).cloned());
+        let members =
+            Vec::from_iter(plan.nodes.targets.iter().filter(|node| !plan.nodes.applications.contains(node)).cloned());
         let group = |node| members.iter().filter(|it| self.services.are_replicas(node, it, plan)).cloned().collect();
         let mut groups: Vec<Vec<String>> = members.iter().map(group).collect();
         groups.retain(|group| group.len() > 1);
         // A primary and its standby may have roles of their own.
-        if groups.is_empty() && members.len() > 1 && (plan.has_leader || plan.scheduled_failover_ms.is_some()) {
+        if groups.is_empty()
+            && members.len() > 1
+            && (plan.nodes.has_leader || plan.faults.scheduled_failover_ms.is_some())
+        {
             groups.push(members);
         }
         groups
@@ -237,9 +241,11 @@ impl Coverage {
         let has_needed_a_node = self.failovers.longest_without_failover_ms().is_some();
         let groups = self.replica_groups(plan);
         // Writes also stop without a service that has no replica.
-        let are_all_replicas = groups.len() == plan.targets.len();
-        (plan.has_leader || plan.scheduled_failover_ms.is_some() || (has_needed_a_node && are_all_replicas))
-            && plan.kinds.iter().any(|kind| kind.causes_failover)
+        let are_all_replicas = groups.len() == plan.nodes.targets.len();
+        (plan.nodes.has_leader
+            || plan.faults.scheduled_failover_ms.is_some()
+            || (has_needed_a_node && are_all_replicas))
+            && plan.faults.kinds.iter().any(|kind| kind.causes_failover)
             && !groups.is_empty()
     }
 

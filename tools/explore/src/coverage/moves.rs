@@ -6,7 +6,7 @@ use std::time::Duration;
 use virtual_backend::cost::CostPart;
 
 use crate::coverage::costs::RUN_COST;
-use crate::trial::{Outcome, Trial};
+use crate::search_run::{Outcome, SearchRun};
 
 /// The moves of a run should cost this many times its start and its end.
 const MOVE_FACTOR: u64 = 5;
@@ -21,7 +21,7 @@ const MAX_HALVINGS: u32 = MAX_MOVES.ilog2();
 /// A move that has ended a run with a failure again waits for this many turns.
 const TURNS_PER_FAILURE: u64 = 4;
 
-/// Sums over the trials with moves.
+/// Sums over the runs with moves.
 #[derive(Default)]
 pub(crate) struct MoveCosts {
     pub runs: u64,
@@ -39,25 +39,26 @@ pub(crate) struct MoveCosts {
 }
 
 impl MoveCosts {
-    pub(crate) fn add(&mut self, trial: &Trial) {
-        if !trial.case.has_moves() {
+    pub(crate) fn add(&mut self, run: &SearchRun) {
+        if !run.case.has_moves() {
             return;
         }
-        let until_load_end = trial.cost.calls_until_load_end.unwrap_or(trial.calls);
-        let in_moves = until_load_end.saturating_sub(trial.cost.calls_before_load);
+        let until_load_end = run.work.cost.calls_until_load_end.unwrap_or(run.calls);
+        let in_moves = until_load_end.saturating_sub(run.work.cost.calls_before_load);
         self.runs += 1;
-        self.has_move_without_timeout |= trial.moves.iter().any(|it| it.timeouts.is_empty());
-        self.begun += trial.moves.len() as u64;
+        self.has_move_without_timeout |= run.effects.moves.iter().any(|it| it.timeouts.is_empty());
+        self.begun += run.effects.moves.len() as u64;
         self.calls_in_moves += in_moves;
-        self.other_calls += RUN_COST as u64 + trial.calls.saturating_sub(in_moves);
+        self.other_calls += RUN_COST as u64 + run.calls.saturating_sub(in_moves);
         // A run in real time records no costs.
-        let seconds_in_moves = if trial.cost.calls.is_empty() { trial.seconds } else { trial.cost.of(CostPart::Load) };
+        let seconds_in_moves =
+            if run.work.cost.calls.is_empty() { run.seconds } else { run.work.cost.of(CostPart::Load) };
         self.seconds_in_moves += seconds_in_moves;
-        self.other_seconds += trial.seconds - seconds_in_moves;
-        if let (Outcome::Failed(_) | Outcome::Excused, Some(last)) = (&trial.outcome, trial.moves.last()) {
+        self.other_seconds += run.seconds - seconds_in_moves;
+        if let (Outcome::Failed(_) | Outcome::Excused, Some(last)) = (&run.outcome, run.effects.moves.last()) {
             *self.failures.entry(last.name.clone()).or_default() += 1;
         }
-        self.halvings = match trial.outcome {
+        self.halvings = match run.outcome {
             Outcome::Failed(_) | Outcome::Excused => (self.halvings + 1).min(MAX_HALVINGS),
             Outcome::Passed => self.halvings.saturating_sub(1),
             Outcome::Undecided(_) | Outcome::Error(_) => self.halvings,
@@ -92,22 +93,24 @@ mod tests {
 
     /// The number of moves after one more run, whose moves were cheap.
     fn moves_after(costs: &mut MoveCosts, outcome: Outcome) -> u64 {
-        let mut trial = Trial { outcome, calls: 10, moves: vec![Default::default()], ..passed_run() };
-        trial.case.sequence.push(Default::default());
-        costs.add(&trial);
+        let mut run = SearchRun { outcome, calls: 10, ..passed_run() };
+        run.effects.moves = vec![Default::default()];
+        run.case.sequence.push(Default::default());
+        costs.add(&run);
         costs.moves_per_run(Duration::from_secs(100))
     }
 
     #[test]
     fn a_dear_boot_is_used_up_as_far_as_the_time_allows() {
-        let mut trial = Trial { calls: 1_000_000, moves: vec![Default::default(); 2], ..passed_run() };
-        trial.case.sequence.push(Default::default());
-        trial.cost.calls.insert("n1".into(), trial.calls);
-        trial.seconds = 0.0;
-        trial.add_seconds(CostPart::Boot, 40.0);
-        trial.add_seconds(CostPart::Load, 10.0);
+        let mut run = SearchRun { calls: 1_000_000, ..passed_run() };
+        run.effects.moves = vec![Default::default(); 2];
+        run.case.sequence.push(Default::default());
+        run.work.cost.calls.insert("n1".into(), run.calls);
+        run.seconds = 0.0;
+        run.add_seconds(CostPart::Boot, 40.0);
+        run.add_seconds(CostPart::Load, 10.0);
         let mut costs = MoveCosts::default();
-        costs.add(&trial);
+        costs.add(&run);
         assert_eq!([400, 100].map(|seconds| costs.moves_per_run(Duration::from_secs(seconds))), [40, 12]);
     }
 

@@ -9,7 +9,7 @@ use virtual_backend::events::Occurrence;
 use crate::case::{Case, DrawnFault, Failpoint};
 use crate::coverage::crash_points::failpoint;
 use crate::kinds::ACTION;
-use crate::trial::Trial;
+use crate::search_run::SearchRun;
 
 /// For so long after its heal, a node counts as catching up.
 const CATCH_UP_MS: u64 = 2_000;
@@ -57,17 +57,17 @@ impl Sightings {
 }
 
 impl OccasionPoints {
-    pub(crate) fn add(&mut self, trial: &Trial) {
-        self.operations += trial.operations;
-        for point in trial.points.iter().filter(|point| point.event != "send") {
+    pub(crate) fn add(&mut self, run: &SearchRun) {
+        self.operations += run.work.operations;
+        for point in run.reach.points.iter().filter(|point| point.event != "send") {
             let sightings = self.points.entry(failpoint(point, false)).or_default();
             sightings.count += point.count;
-            for occasion in point.samples.iter().filter_map(|sample| occasion_of(sample, &trial.case)) {
+            for occasion in point.samples.iter().filter_map(|sample| occasion_of(sample, &run.case)) {
                 *sightings.by_occasion.entry(occasion).or_default() += 1;
             }
         }
-        let begun = trial.case.sequence.iter().take(trial.moves.len());
-        for fault in begun.flat_map(|drawn| drawn.fault_indexes()).map(|index| &trial.case.faults[index]) {
+        let begun = run.case.sequence.iter().take(run.effects.moves.len());
+        for fault in begun.flat_map(|drawn| drawn.fault_indexes()).map(|index| &run.case.faults[index]) {
             let Some((point, _)) = &fault.trigger else { continue };
             let Some(sightings) = self.points.get_mut(&Failpoint { before: false, ..point.clone() }) else { continue };
             sightings.hits += u64::from(fault.began_ms.is_some());
@@ -153,11 +153,11 @@ mod tests {
         fault.began_ms = Some(began_ms);
         fault.nodes.push(node.into());
         fault.options.insert("name".into(), "compact".into());
-        let mut trial = run_with_rename(Some(5_000));
-        trial.case.faults.push(fault);
+        let mut run = run_with_rename(Some(5_000));
+        run.case.faults.push(fault);
         let mut points = OccasionPoints::default();
-        points.add(&trial);
-        points.add(&trial);
+        points.add(&run);
+        points.add(&run);
         let all = [
             Occasion::Restart,
             Occasion::Return,
@@ -170,19 +170,19 @@ mod tests {
 
     #[test]
     fn a_file_that_is_renamed_once_counts_as_much_as_the_log() {
-        let mut trial = run_with_rename(Some(5_000));
+        let mut run = run_with_rename(Some(5_000));
         let mut restart = DrawnFault::new(&kinds::KILL, 0, 1_000);
         restart.began_ms = Some(3_500);
         restart.nodes.push("n2".into());
-        trial.case.faults.push(restart);
+        run.case.faults.push(restart);
         for context in 0..9 {
-            let mut append = trial.points[0].clone();
+            let mut append = run.reach.points[0].clone();
             append.event = "write".into();
             append.following = Some(context.to_string());
-            trial.points.push(append);
+            run.reach.points.push(append);
         }
         let mut points = OccasionPoints::default();
-        points.add(&trial);
+        points.add(&run);
         let rng = &mut base::Seed(1).rng();
         let renames = (0..200).filter(|_| points.next(&Occasion::Restart, rng).unwrap().event == "rename").count();
         assert!((80..120).contains(&renames), "{renames}");

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::space::BasePlan;
-use crate::trial::Trial;
+use crate::search_run::SearchRun;
+use crate::space::{BasePlan, PlanLoad, PlanTimes};
 
 /// A run with fewer system calls takes about a second, and a lower rate is not worth its fewer operations.
 pub(crate) const CHEAP_RUN_CALLS: u64 = 50_000;
@@ -25,27 +25,27 @@ struct Work {
 }
 
 impl RateCosts {
-    pub(crate) fn add(&mut self, trial: &Trial, plan: &BasePlan) {
-        self.has_begun_light |= trial.is_light;
-        let Some(index) = plan.rate_index(&trial.case) else { return };
-        if trial.load_ms > 0 && trial.load_calls() > 0 && !trial.case.has_moves() {
+    pub(crate) fn add(&mut self, run: &SearchRun, load: &PlanLoad) {
+        self.has_begun_light |= run.work.is_light;
+        let Some(index) = load.rate_index(&run.case) else { return };
+        if run.work.load_ms > 0 && run.load_calls() > 0 && !run.case.has_moves() {
             let work = self.work.entry(index).or_default();
-            work.load_ms += trial.load_ms;
-            work.calls += trial.load_calls();
+            work.load_ms += run.work.load_ms;
+            work.calls += run.load_calls();
         }
     }
 
     /// The lower rate for the next case, if any. Rates get equal shares of the work, so the lowest gets most runs.
     pub(crate) fn next_rate(&self, plan: &BasePlan) -> Option<String> {
         let index = if self.has_begun_light { self.next_from_below(plan) } else { self.next_from_above(plan) };
-        Some(plan.lower_rates[index?.checked_sub(1)?].clone())
+        Some(plan.load.lower_rates[index?.checked_sub(1)?].clone())
     }
 
     /// How much load at the plan's own rate the next run can afford.
     pub(crate) fn affordable_ms(&self, plan: &BasePlan) -> u64 {
         let calls = self.work.values().map(|work| work.calls).sum::<u64>() / GROWTH_DIVISOR;
         match self.expected_calls(0, plan) {
-            Some(expected) if self.has_begun_light => calls.saturating_mul(plan.load_ms) / expected.max(1),
+            Some(expected) if self.has_begun_light => calls.saturating_mul(plan.times.load_ms) / expected.max(1),
             _ => u64::MAX,
         }
     }
@@ -56,19 +56,21 @@ impl RateCosts {
             let so_far = self.work.get(index).map_or(0, |work| work.calls);
             self.expected_calls(*index, plan).map_or(u64::MAX, |expected| so_far + expected)
         };
-        (0..=plan.lower_rates.len()).min_by_key(calls_afterwards)
+        (0..=plan.load.lower_rates.len()).min_by_key(calls_afterwards)
     }
 
     /// A rate is used if it saves a third of the work of the next higher one.
     fn next_from_above(&self, plan: &BasePlan) -> Option<usize> {
         let mut higher = self.work.get(&0)?;
         let mut best = 0;
-        for index in 1..=plan.lower_rates.len() {
-            if higher.calls_per_run(plan) < CHEAP_RUN_CALLS {
+        for index in 1..=plan.load.lower_rates.len() {
+            if higher.calls_per_run(&plan.times) < CHEAP_RUN_CALLS {
                 break;
             }
             let Some(work) = self.work.get(&index) else { return Some(index) };
-            if work.load_ms > plan.load_ms && 3 * work.calls_per_run(plan) > 2 * higher.calls_per_run(plan) {
+            if work.load_ms > plan.times.load_ms
+                && 3 * work.calls_per_run(&plan.times) > 2 * higher.calls_per_run(&plan.times)
+            {
                 break;
             }
             if work.calls < self.work[&best].calls {
@@ -82,13 +84,13 @@ impl RateCosts {
     /// Of a run at this rate. An untried rate is estimated from the next lower one that has run.
     fn expected_calls(&self, index: usize, plan: &BasePlan) -> Option<u64> {
         let (tried, work) = self.work.range(index..).next()?;
-        Some(work.calls_per_run(plan) * BasePlan::rate_ratio(tried - index))
+        Some(work.calls_per_run(&plan.times) * PlanLoad::rate_ratio(tried - index))
     }
 }
 
 impl Work {
-    fn calls_per_run(&self, plan: &BasePlan) -> u64 {
-        self.calls.saturating_mul(plan.load_ms) / self.load_ms
+    fn calls_per_run(&self, times: &PlanTimes) -> u64 {
+        self.calls.saturating_mul(times.load_ms) / self.load_ms
     }
 }
 
@@ -100,18 +102,20 @@ mod tests {
     /// The rates of the runs of a plan with 160 operations a second, each of which takes 100 calls.
     fn rates(is_light: bool) -> Vec<u64> {
         let mut plan = cluster("");
-        plan.lower_rates = vec!["40".into(), "10".into()];
+        plan.load.lower_rates = vec!["40".into(), "10".into()];
         let mut costs = RateCosts::default();
         let mut next = is_light.then(|| "10".to_string());
-        let run = |_| {
+        let next_rate = |_| {
             let rate: u64 = next.as_ref().map_or(160, |rate| rate.parse().unwrap());
-            let mut trial = Trial { is_light, load_ms: plan.load_ms, calls: rate * plan.load_ms / 10, ..passed_run() };
-            trial.case.settings.extend(next.take().map(|rate| (plan.rate_setting.to_string(), rate)));
-            costs.add(&trial, &plan);
+            let mut run = SearchRun { calls: rate * plan.times.load_ms / 10, ..passed_run() };
+            run.work.is_light = is_light;
+            run.work.load_ms = plan.times.load_ms;
+            run.case.settings.extend(next.take().map(|rate| (plan.load.rate_setting.to_string(), rate)));
+            costs.add(&run, &plan.load);
             next = costs.next_rate(&plan);
             rate
         };
-        (0..21).map(run).collect()
+        (0..21).map(next_rate).collect()
     }
 
     #[test]

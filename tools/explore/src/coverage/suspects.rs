@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use api_workload::{ApiSuspect, TestEnd, TestLedger, TestName};
 
 use crate::case::Case;
-use crate::trial::Trial;
+use crate::search_run::SearchRun;
 
 /// After so many fresh runs of one test without the bug, it is taken for an effect of the undo. After as many
 /// without a verdict, only `--resume` tries it again.
@@ -96,18 +96,18 @@ impl SuspectList {
     }
 
     /// A run that could not send or judge its suspect decides nothing.
-    pub(super) fn add(&mut self, trial: &Trial) {
-        for entry in self.entries_of(&trial.case) {
-            entry.state = if !trial.api_findings.is_empty() {
+    pub(super) fn add(&mut self, run: &SearchRun) {
+        for entry in self.entries_of(&run.case) {
+            entry.state = if !run.api.findings.is_empty() {
                 SuspectState::Confirmed
-            } else if trial.has_cleared_suspect {
+            } else if run.api.has_cleared_suspect {
                 SuspectState::Cleared
             } else {
                 entry.undecided_runs += 1;
                 SuspectState::Open
             };
         }
-        self.add_suspects(&trial.api_suspects);
+        self.add_suspects(&run.api.suspects);
     }
 
     fn unsettled(&self) -> impl Iterator<Item = &Entry> {
@@ -139,7 +139,7 @@ fn describe(suspect: &ApiSuspect) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::trial::Outcome;
+    use crate::search_run::Outcome;
 
     #[test]
     fn a_bug_gets_fresh_runs_until_one_confirms_it_or_two_of_each_test_do_not() {
@@ -165,7 +165,10 @@ mod tests {
                 list.count_draws(&case);
                 assert!(list.next().is_none());
                 let api_findings = vec![Default::default(); findings];
-                list.add(&Trial { api_findings, has_cleared_suspect, ..Trial::new(case, Outcome::Passed) });
+                let mut fresh = SearchRun::new(case, Outcome::Passed);
+                fresh.api.findings = api_findings;
+                fresh.api.has_cleared_suspect = has_cleared_suspect;
+                list.add(&fresh);
                 runs += 1;
             }
             let mut ledger = TestLedger::default();

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::coverage::hold_places::synchronization_words;
-use crate::trial::Trial;
+use crate::search_run::SearchRun;
 
 const SYSTEM_LIBRARIES: [&str; 6] = ["libc.", "libm.", "libpthread", "libstdc++", "libgcc", "libz."];
 const JAVA_LIBRARIES: [&str; 8] =
@@ -91,9 +91,9 @@ pub(crate) struct TestPlaces {
 }
 
 impl TestPlaces {
-    /// Leaves the trial only what is new.
-    pub(crate) fn add(&mut self, trial: &mut Trial) {
-        for (module, places) in &mut trial.test_threads.places {
+    /// Leaves the run only what is new.
+    pub(crate) fn add(&mut self, run: &mut SearchRun) {
+        for (module, places) in &mut run.reach.test_threads.places {
             places.retain(|place| self.known.insert(place.clone()));
             self.has_python |= module.contains("python");
             let is_go = places.iter().any(|place| begins_with_any(place, &["runtime.", "sync.", "syscall."]));
@@ -107,16 +107,16 @@ impl TestPlaces {
                 }
             }
         }
-        trial.test_threads.places.retain(|_, places| !places.is_empty());
-        self.estimate_calls(trial);
-        if let Some(order) = trial.case.thread_order.as_ref().filter(|order| !order.is_for_nodes) {
-            self.switch_points.insert(order.limit, trial.test_threads.switch_points);
+        run.reach.test_threads.places.retain(|_, places| !places.is_empty());
+        self.estimate_calls(run);
+        if let Some(order) = run.case.thread_order.as_ref().filter(|order| !order.is_for_nodes) {
+            self.switch_points.insert(order.limit, run.reach.test_threads.switch_points);
         }
     }
 
-    fn estimate_calls(&mut self, trial: &Trial) {
-        let Some(hold) = &trial.case.test_hold else { return };
-        let threads = &trial.test_threads;
+    fn estimate_calls(&mut self, run: &SearchRun) {
+        let Some(hold) = &run.case.test_hold else { return };
+        let threads = &run.reach.test_threads;
         let seen = 100 * threads.held / (hold.percent * hold.functions.len() as u64).max(1);
         let has_used_its_time = threads.held_for.as_millis() >= u128::from(hold.total_ms);
         let estimate = if has_used_its_time { 2 * (hold.calls.start + seen + 1) } else { seen };

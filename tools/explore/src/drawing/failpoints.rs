@@ -40,8 +40,8 @@ pub(crate) fn further_faults(
         if fault.at_ms + fault.lasts_ms > *span_ms.end() {
             break;
         }
-        if !plan.may_hit_all() {
-            fault.options.insert("node".into(), rng.pick(&plan.targets).literal());
+        if !plan.nodes.may_hit_all() {
+            fault.options.insert("node".into(), rng.pick(&plan.nodes.targets).literal());
         }
         faults.push(fault);
         taken.push(point.clone());

@@ -38,7 +38,7 @@ impl DrawContext<'_> {
     /// Gives a new case its seed and settings. A case that repeats an earlier run keeps those of that run.
     pub(crate) fn complete(&self, mut case: Case, policy: SettingsPolicy, rng: &mut Rng) -> Case {
         case.seed = self.seed;
-        if self.plan.is_traced && !case.has_moves() && self.coverage.expects_failover(self.plan) {
+        if self.plan.testbed.is_traced && !case.has_moves() && self.coverage.expects_failover(self.plan) {
             case.set_failover_ms(self.coverage.failovers.longest_outage_ms(self.plan));
         }
         SettingsDraw { plan: self.plan, coverage: self.coverage, rng }.add_to(&mut case, policy);

@@ -11,7 +11,7 @@ const RESET_MS: u64 = 50;
 
 /// Resets the connections of each service that has a `dns` fault, since a full pool looks nothing up.
 pub(crate) fn force_lookups(case: &mut Case, plan: &BasePlan, services: &ServiceGraph) {
-    if !plan.allows(&RESET) || plan.min_gap_ms.is_some() {
+    if !plan.allows(&RESET) || plan.faults.min_gap_ms.is_some() {
         return;
     }
     let links = named_links(plan, services);

@@ -43,7 +43,7 @@ pub(crate) struct Series {
 impl<'a> SeriesDraw<'a> {
     pub(crate) fn new(plan: &'a BasePlan, coverage: &'a Coverage, seed: Seed) -> SeriesDraw<'a> {
         let mut rng = seed.rng();
-        SeriesDraw { victim: rng.pick(&plan.targets).clone(), next_action: rng.below(1000), plan, coverage, rng }
+        SeriesDraw { victim: rng.pick(&plan.nodes.targets).clone(), next_action: rng.below(1000), plan, coverage, rng }
     }
 
     /// One series of faults of one of these kinds, in the first round.
@@ -62,23 +62,24 @@ impl<'a> SeriesDraw<'a> {
     pub(crate) fn series(&mut self, kinds: Vec<Kind>) -> Series {
         let length = self.rng.pick(lengths(&kinds)).clone();
         let target = match self.rng.below(6) {
-            _ if !self.plan.may_hit_all() => None,
-            0 | 1 if self.plan.has_leader => Some("leader".to_string()),
-            2 if self.plan.beyond_quorum => Some(self.rng.pick(&["majority", "all"]).to_string()),
-            3 if self.plan.node_count >= 5 && self.plan.min_gap_ms.is_none() => Some("minority".to_string()),
+            _ if !self.plan.nodes.may_hit_all() => None,
+            0 | 1 if self.plan.nodes.has_leader => Some("leader".to_string()),
+            2 if self.plan.faults.beyond_quorum => Some(self.rng.pick(&["majority", "all"]).to_string()),
+            3 if self.plan.nodes.count >= 5 && self.plan.faults.min_gap_ms.is_none() => Some("minority".to_string()),
             _ => None,
         };
         let gap = if matches!(kinds[..], [only] if !only.needs_gaps) { &GAPS[0] } else { self.rng.pick(&GAPS) };
-        let min_gap = self.plan.min_gap_ms.unwrap_or(0);
+        let min_gap = self.plan.faults.min_gap_ms.unwrap_or(0);
         let gap = gap.start() + min_gap..=gap.end() + min_gap;
         Series { kinds, length, gap, target, follows_election: false, alternates: false }
     }
 
     pub(crate) fn faults(&mut self, series: &Series) -> Vec<DrawnFault> {
-        let end_ms = self.plan.load_ms - self.plan.recover_ms;
+        let end_ms = self.plan.times.load_ms - self.plan.times.recover_ms;
         let mut faults = Vec::new();
         // The first fault comes in the first half, however short the load is.
-        let mut at_ms = (self.rng.within(series.gap.clone()) - self.plan.min_gap_ms.unwrap_or(0)).min(end_ms / 2);
+        let mut at_ms =
+            (self.rng.within(series.gap.clone()) - self.plan.faults.min_gap_ms.unwrap_or(0)).min(end_ms / 2);
         while at_ms < end_ms && faults.len() < MAX_FAULTS_PER_SERIES {
             let in_turn = series.kinds[faults.len() % series.kinds.len()];
             let kind = if faults.is_empty() || series.alternates { in_turn } else { *self.rng.pick(&series.kinds) };
@@ -108,7 +109,7 @@ impl<'a> SeriesDraw<'a> {
         } else if fault.kind.targets == Targets::Actions {
             self.next_action += 1;
             let node = series.target.as_deref().unwrap_or_default();
-            fault.options = actions::options(self.plan, node, self.next_action, &mut self.rng);
+            fault.options = actions::options(&self.plan.nodes, node, self.next_action, &mut self.rng);
         }
     }
 
@@ -116,7 +117,7 @@ impl<'a> SeriesDraw<'a> {
     /// also stay on all links of its target.
     fn limit_to_link(&mut self, fault: &mut DrawnFault) {
         let links = self.coverage.services.links_for(fault.kind, self.plan);
-        let is_cluster = self.plan.has_leader || self.plan.applications.is_empty();
+        let is_cluster = self.plan.nodes.has_leader || self.plan.nodes.applications.is_empty();
         let may_stay = is_cluster && !fault.kind.prefers_link();
         if links.is_empty() || (may_stay && self.rng.chance(0.5)) {
             return;
@@ -126,7 +127,7 @@ impl<'a> SeriesDraw<'a> {
     }
 
     fn target(&mut self, series: &Series, kind: Kind) -> String {
-        let has_no_limits = self.plan.may_hit_all() && self.plan.min_gap_ms.is_none();
+        let has_no_limits = self.plan.nodes.may_hit_all() && self.plan.faults.min_gap_ms.is_none();
         match (kind.targets, series.target.as_deref()) {
             (Targets::Victim, _) => self.victim.clone(),
             (Targets::LookupSource | Targets::LookupTarget, _) => {
@@ -138,7 +139,7 @@ impl<'a> SeriesDraw<'a> {
                 nodes.iter().find(|node| **node == self.victim).unwrap_or(&nodes[0]).clone()
             }
             (Targets::Threads | Targets::AllNodes, _) if has_no_limits => "all".into(),
-            (Targets::SomeNodesOrLink, Some("all")) | (_, None) => self.rng.pick(&self.plan.targets).clone(),
+            (Targets::SomeNodesOrLink, Some("all")) | (_, None) => self.rng.pick(&self.plan.nodes.targets).clone(),
             (_, Some(target)) => target.into(),
         }
     }

@@ -56,7 +56,8 @@ impl SettingsDraw<'_> {
         if policy.needs_overlapping_requests {
             case.settings.remove("virtual.sync");
         } else {
-            case.settings.extend(self.coverage.rates.next_rate(plan).map(|rate| (plan.rate_setting.to_string(), rate)));
+            case.settings
+                .extend(self.coverage.rates.next_rate(plan).map(|rate| (plan.load.rate_setting.to_string(), rate)));
         }
         case.settings
             .extend(plan.ranges.iter().filter_map(|(key, range)| Some((key.clone(), self.value_of(key, range)?))));
@@ -75,25 +76,25 @@ impl SettingsDraw<'_> {
     fn settings(&mut self, longest_fault_ms: u64) -> BTreeMap<String, String> {
         let plan = self.plan;
         let mut settings = BTreeMap::new();
-        if plan.is_traced {
+        if plan.testbed.is_traced {
             self.draw_setting(&mut settings, "virtual.threads", &["drawn".into(), "drawn".into()]);
             self.draw_setting(&mut settings, "virtual.sync", &["1ms..10ms".into(), "200us..100ms".into()]);
             self.draw_setting(&mut settings, "virtual.latency", &["200us..5ms".into(), "1ms..20ms".into()]);
         }
         self.draw_timeout(&mut settings, longest_fault_ms);
         // Few keys make conflicts. With many, a lost write is not overwritten before it is read.
-        if let Some(keys) = plan.workload.keys {
+        if let Some(keys) = plan.load.workload.keys {
             let counts = [(keys / 4).max(2), keys * 4].map(|count| count.to_string());
             self.draw_setting(&mut settings, "workload.keys", &counts);
         }
-        if plan.workload.value_size.is_some_and(|size| size < 1024) {
+        if plan.load.workload.value_size.is_some_and(|size| size < 1024) {
             self.draw_value_size(&mut settings);
         }
         // Padding gives all values one length.
-        if plan.workload.can_vary_length && !settings.contains_key(value_size::SETTING) {
+        if plan.load.workload.can_vary_length && !settings.contains_key(value_size::SETTING) {
             self.draw_setting(&mut settings, "workload.vary_length", &["true".into()]);
         }
-        if plan.workload.can_delete {
+        if plan.load.workload.can_delete {
             self.draw_setting(&mut settings, "workload.deletes", &["20%".into()]);
         }
         settings
@@ -104,7 +105,7 @@ impl SettingsDraw<'_> {
         const LARGEST: &str = "16KiB";
         let mut sizes = vec!["1KiB".to_string(), LARGEST.into()];
         // Mixed sizes would not show that the largest is too much for the system.
-        if self.plan.workload.can_vary_size && self.coverage.has_worked(value_size::SETTING, LARGEST) {
+        if self.plan.load.workload.can_vary_size && self.coverage.has_worked(value_size::SETTING, LARGEST) {
             sizes.push(format!("16B..{LARGEST}"));
         }
         if !self.coverage.has_tried(value_size::SETTING) {
@@ -117,10 +118,12 @@ impl SettingsDraw<'_> {
     /// Draws the client timeout. A short one causes retries; a long one shows what a node answers
     /// after a fault. Most cases get a timeout longer than their faults.
     fn draw_timeout(&mut self, settings: &mut BTreeMap<String, String>, longest_fault_ms: u64) {
-        let (plan_timeout_ms, long_timeout_ms) = (self.plan.timeout_ms, (2 * longest_fault_ms).next_multiple_of(5_000));
+        let (plan_timeout_ms, long_timeout_ms) =
+            (self.plan.times.timeout_ms, (2 * longest_fault_ms).next_multiple_of(5_000));
         if long_timeout_ms > plan_timeout_ms && self.rng.chance(0.65) {
             settings.insert("client.timeout".into(), format!("{}s", long_timeout_ms / 1000));
-            let processes = self.plan.workload.cheap_processes.filter(|processes| *processes < LONG_TIMEOUT_PROCESSES);
+            let processes =
+                self.plan.load.workload.cheap_processes.filter(|processes| *processes < LONG_TIMEOUT_PROCESSES);
             if processes.is_some()
                 && !self.coverage.is_unusable("client.processes", &LONG_TIMEOUT_PROCESSES.to_string())
             {

@@ -10,6 +10,7 @@ use std::fmt;
 use std::ops::RangeInclusive;
 
 use base::Rng;
+use fault::FaultKind;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -34,8 +35,8 @@ pub(crate) type Kind = &'static KindProfile;
 /// A row of the table.
 #[derive(Debug)]
 pub(crate) struct KindProfile {
-    /// As in [`fault::FAULTS`].
-    pub name: &'static str,
+    /// The kind that the row is about.
+    pub fault: &'static FaultKind,
     /// Without `explore.faults`, any one of these puts it into the failure model.
     pub default_if: &'static [DefaultIf],
     /// The version of the default failure model that first had it. A new default takes the next
@@ -160,10 +161,15 @@ pub(crate) struct SweepProfile {
 
 /// The kind with this name.
 pub(crate) fn find(name: &str) -> Option<Kind> {
-    KINDS.iter().copied().find(|kind| kind.name == name)
+    KINDS.iter().copied().find(|kind| kind.name() == name)
 }
 
 impl KindProfile {
+    /// Its name in plans.
+    pub(crate) fn name(&self) -> &'static str {
+        self.fault.name
+    }
+
     pub(crate) fn is_crash(&self) -> bool {
         self.crash.is_some()
     }
@@ -196,7 +202,7 @@ impl KindProfile {
 
 impl PartialEq for KindProfile {
     fn eq(&self, other: &Self) -> bool {
-        self.name == other.name
+        self.name() == other.name()
     }
 }
 
@@ -210,19 +216,19 @@ impl PartialOrd for KindProfile {
 
 impl Ord for KindProfile {
     fn cmp(&self, other: &Self) -> Ordering {
-        self.name.cmp(other.name)
+        self.name().cmp(other.name())
     }
 }
 
 impl fmt::Display for KindProfile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name)
+        f.write_str(self.name())
     }
 }
 
 impl Serialize for KindProfile {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(self.name)
+        serializer.serialize_str(self.name())
     }
 }
 
@@ -251,8 +257,8 @@ mod tests {
     #[test]
     fn the_targets_agree_with_the_testbeds() {
         for kind in KINDS {
-            assert_eq!(kind.fits_on_link(), FlowFault::is_possible(kind.name), "{kind}");
-            assert_eq!(kind.is_destructive(), DESTRUCTIVE_FAULTS.contains(&kind.name), "{kind}");
+            assert_eq!(kind.fits_on_link(), FlowFault::is_possible(kind.name()), "{kind}");
+            assert_eq!(kind.is_destructive(), DESTRUCTIVE_FAULTS.contains(&kind.name()), "{kind}");
         }
     }
 }

@@ -53,7 +53,7 @@ pub(super) fn clock(_: &BasePlan, rng: &mut Rng) -> FaultOptions {
 
 pub(super) fn rolling_restart(plan: &BasePlan, rng: &mut Rng) -> FaultOptions {
     let mut options = options([("pause", millis(0..=500, rng)), ("optional", "true".into())]);
-    options.extend(plan.restarts.grace.map(|grace| ("grace".into(), grace.literal())));
+    options.extend(plan.faults.restarts.grace.map(|grace| ("grace".into(), grace.literal())));
     options
 }
 
@@ -64,9 +64,9 @@ pub(super) fn slow_disk(_: &BasePlan, rng: &mut Rng) -> FaultOptions {
 pub(super) fn partition(plan: &BasePlan, rng: &mut Rng) -> FaultOptions {
     let shapes = ["isolate", "isolate", "isolate", "isolate", "one-way-in", "one-way-out", "bridge", "halves", "ring"];
     // The last three need more nodes to cut any link.
-    let shape_count = match plan.node_count {
+    let shape_count = match plan.nodes.count {
         // The last three would also cut links between nodes that are not targets.
-        _ if !plan.may_hit_all() => 6,
+        _ if !plan.nodes.may_hit_all() => 6,
         ..3 => 6,
         3 => 7,
         _ => 9,

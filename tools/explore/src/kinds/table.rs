@@ -46,7 +46,7 @@ const WHOLE_RESTART: RangeInclusive<u64> = 4_000..=6_000;
 const OUTAGES: &[RangeInclusive<u64>] = &[5_000..=7_000, USUAL, USUAL];
 
 pub(crate) const KILL: KindProfile = KindProfile {
-    name: "kill",
+    fault: &fault::KILL,
     default_if: &[Always],
     since: 0,
     needs: Needs::Nothing,
@@ -66,7 +66,7 @@ pub(crate) const KILL: KindProfile = KindProfile {
 };
 
 const POWER_CUT: KindProfile = KindProfile {
-    name: "power-cut",
+    fault: &fault::POWER_CUT,
     default_if: &[Scheduled],
     crash: Some(Crash::LosesUnsyncedWrites),
     failpoint_weight: Some(|_| 2),
@@ -75,7 +75,7 @@ const POWER_CUT: KindProfile = KindProfile {
 };
 
 pub(crate) const PAUSE: KindProfile = KindProfile {
-    name: "pause",
+    fault: &fault::PAUSE,
     default_if: &[Always],
     since: 0,
     needs: Needs::Nothing,
@@ -94,7 +94,7 @@ pub(crate) const PAUSE: KindProfile = KindProfile {
 };
 
 pub(crate) const ROLLING_RESTART: KindProfile = KindProfile {
-    name: "rolling-restart",
+    fault: &fault::ROLLING_RESTART,
     default_if: &[Always],
     since: 1,
     needs: Needs::Nothing,
@@ -115,7 +115,7 @@ pub(crate) const ROLLING_RESTART: KindProfile = KindProfile {
 };
 
 pub(crate) const KILL_PROCESS: KindProfile = KindProfile {
-    name: "kill-process",
+    fault: &fault::KILL_PROCESS,
     default_if: &[VirtualTime],
     since: 2,
     needs: Needs::VirtualTime,
@@ -135,7 +135,7 @@ pub(crate) const KILL_PROCESS: KindProfile = KindProfile {
 };
 
 pub(crate) const PARTITION: KindProfile = KindProfile {
-    name: "partition",
+    fault: &fault::PARTITION,
     needs: Needs::SeveralNodes,
     targets: Targets::SomeNodesOrLink,
     weight: 6,
@@ -145,7 +145,7 @@ pub(crate) const PARTITION: KindProfile = KindProfile {
 };
 
 const LOSS: KindProfile = KindProfile {
-    name: "loss",
+    fault: &fault::LOSS,
     default_if: &[VirtualTime, Scheduled],
     since: 0,
     needs: Needs::SeveralNodes,
@@ -164,24 +164,24 @@ const LOSS: KindProfile = KindProfile {
 };
 
 pub(crate) const DELAY: KindProfile = KindProfile {
-    name: "delay",
+    fault: &fault::DELAY,
     default_if: &[VirtualTime, Application, Services, Scheduled],
     options: options::delay,
     sweep: Some(SweepProfile { interval: 8, lengths_ms: &[USUAL], options_in_turn: None }),
     ..LOSS
 };
 
-const FLAKY: KindProfile = KindProfile { name: "flaky", options: options::flaky, ..LOSS };
+const FLAKY: KindProfile = KindProfile { fault: &fault::FLAKY, options: options::flaky, ..LOSS };
 
 const BANDWIDTH: KindProfile =
-    KindProfile { name: "bandwidth", default_if: &[Scheduled], options: options::none, ..LOSS };
+    KindProfile { fault: &fault::BANDWIDTH, default_if: &[Scheduled], options: options::none, ..LOSS };
 
-const DUPLICATE: KindProfile = KindProfile { name: "duplicate", targets: Targets::Nodes, ..BANDWIDTH };
+const DUPLICATE: KindProfile = KindProfile { fault: &fault::DUPLICATE, targets: Targets::Nodes, ..BANDWIDTH };
 
-const REORDER: KindProfile = KindProfile { name: "reorder", ..DUPLICATE };
+const REORDER: KindProfile = KindProfile { fault: &fault::REORDER, ..DUPLICATE };
 
 pub(crate) const RESET: KindProfile = KindProfile {
-    name: "reset",
+    fault: &fault::RESET,
     default_if: &[Application, Services, Scheduled],
     since: 0,
     needs: Needs::Nothing,
@@ -200,7 +200,7 @@ pub(crate) const RESET: KindProfile = KindProfile {
 };
 
 pub(crate) const LOST_REPLY: KindProfile = KindProfile {
-    name: "lost-reply",
+    fault: &fault::LOST_REPLY,
     lengths: Lengths::MostlyLong,
     options: options::lost_reply,
     sweep: Some(SweepProfile { interval: 2, lengths_ms: &[MANY_REQUESTS], options_in_turn: None }),
@@ -208,7 +208,7 @@ pub(crate) const LOST_REPLY: KindProfile = KindProfile {
 };
 
 const HTTP_ERROR: KindProfile = KindProfile {
-    name: "http-error",
+    fault: &fault::HTTP_ERROR,
     default_if: &[Services, Scheduled],
     since: 3,
     needs: Needs::SeveralNodes,
@@ -223,7 +223,7 @@ const HTTP_ERROR: KindProfile = KindProfile {
 };
 
 const DNS: KindProfile = KindProfile {
-    name: "dns",
+    fault: &fault::DNS,
     default_if: &[Containers, Scheduled],
     since: 3,
     needs: Needs::Nothing,
@@ -242,7 +242,7 @@ const DNS: KindProfile = KindProfile {
 };
 
 const NEW_ADDRESS: KindProfile = KindProfile {
-    name: "new-address",
+    fault: &fault::NEW_ADDRESS,
     default_if: &[ContainersWithoutTests, Scheduled],
     since: 3,
     needs: Needs::VirtualTime,
@@ -261,7 +261,7 @@ const NEW_ADDRESS: KindProfile = KindProfile {
 };
 
 const CLOCK: KindProfile = KindProfile {
-    name: "clock",
+    fault: &fault::CLOCK,
     default_if: &[Scheduled],
     since: 0,
     needs: Needs::Nothing,
@@ -280,7 +280,7 @@ const CLOCK: KindProfile = KindProfile {
 };
 
 pub(crate) const SLOW_DISK: KindProfile = KindProfile {
-    name: "slow-disk",
+    fault: &fault::SLOW_DISK,
     default_if: &[VirtualTime, Scheduled],
     since: 0,
     needs: Needs::Nothing,
@@ -300,7 +300,7 @@ pub(crate) const SLOW_DISK: KindProfile = KindProfile {
 };
 
 const FULL_DISK: KindProfile = KindProfile {
-    name: "full-disk",
+    fault: &fault::FULL_DISK,
     default_if: &[Scheduled],
     since: 0,
     needs: Needs::Nothing,
@@ -319,10 +319,10 @@ const FULL_DISK: KindProfile = KindProfile {
     milder: None,
 };
 
-const FAILING_DISK: KindProfile = KindProfile { name: "failing-disk", ..FULL_DISK };
+const FAILING_DISK: KindProfile = KindProfile { fault: &fault::FAILING_DISK, ..FULL_DISK };
 
 pub(crate) const WIPE: KindProfile = KindProfile {
-    name: "wipe",
+    fault: &fault::WIPE,
     default_if: &[],
     since: 0,
     needs: Needs::Nothing,
@@ -341,15 +341,15 @@ pub(crate) const WIPE: KindProfile = KindProfile {
 };
 
 /// A node gets to repair one damage before the next.
-const FLIP_BIT: KindProfile = KindProfile { name: "flip-bit", overlap: Overlap::OtherKinds, ..WIPE };
+const FLIP_BIT: KindProfile = KindProfile { fault: &fault::FLIP_BIT, overlap: Overlap::OtherKinds, ..WIPE };
 
-const TRUNCATE_FILE: KindProfile = KindProfile { name: "truncate-file", ..FLIP_BIT };
+const TRUNCATE_FILE: KindProfile = KindProfile { fault: &fault::TRUNCATE_FILE, ..FLIP_BIT };
 
 /// Never drawn: it is no default, and `explore.faults` rejects it.
-const LIE: KindProfile = KindProfile { name: "lie", targets: Targets::Nodes, ..WIPE };
+const LIE: KindProfile = KindProfile { fault: &fault::LIE, targets: Targets::Nodes, ..WIPE };
 
 pub(crate) const HOLD: KindProfile = KindProfile {
-    name: "hold",
+    fault: &fault::HOLD,
     default_if: &[VirtualTime],
     since: 1,
     needs: Needs::VirtualTime,
@@ -368,7 +368,7 @@ pub(crate) const HOLD: KindProfile = KindProfile {
 };
 
 pub(crate) const ACTION: KindProfile = KindProfile {
-    name: "action",
+    fault: &fault::ACTION,
     default_if: &[Always],
     since: 1,
     needs: Needs::Actions,

@@ -4,77 +4,82 @@
 use run::RunError;
 
 use crate::case::{Case, DrawnFault};
-use crate::trial::{Outcome, Trial};
+use crate::search_run::{Outcome, SearchRun};
 
 /// A fault that needs no crash point also fails so much later. The delays fit no period of a load.
 const DELAYS_MS: [u64; 3] = [37, 131, 293];
 
 /// Runs a case, and keeps no folder. `None` if the time is up.
-pub(super) type RunCase<'a> = &'a dyn Fn(Case) -> Result<Option<Trial>, RunError>;
+pub(super) type RunCase<'a> = &'a dyn Fn(Case) -> Result<Option<SearchRun>, RunError>;
 
 pub(super) enum Membership {
     Joins,
     /// It lacks those faults, or needs others too.
     Differs,
     /// This is its run without those faults, which has failed too.
-    FailsWithout(Box<Trial>),
+    FailsWithout(Box<SearchRun>),
     Untested,
 }
 
 /// `cause` is the run whose faults stand for the group.
-pub(super) fn test(trial: &Trial, cause: &Trial, symptom: &str, run: RunCase<'_>) -> Result<Membership, RunError> {
-    if !trial.has_faults_like(cause) {
+pub(super) fn test(
+    run: &SearchRun,
+    cause: &SearchRun,
+    symptom: &str,
+    run_case: RunCase<'_>,
+) -> Result<Membership, RunError> {
+    if !run.has_faults_like(cause) {
         return Ok(Membership::Differs);
     }
-    let is_of_cause = |fault: &DrawnFault| cause.case.effective_faults().any(|it| trial.is_like(fault, cause, it));
-    if !trial.case.effective_faults().all(is_of_cause) {
-        let Some(alone) = run(filtered(&trial.case, is_of_cause))? else { return Ok(Membership::Untested) };
+    let is_of_cause = |fault: &DrawnFault| cause.case.effective_faults().any(|it| run.is_like(fault, cause, it));
+    if !run.case.effective_faults().all(is_of_cause) {
+        let Some(alone) = run_case(filtered(&run.case, is_of_cause))? else { return Ok(Membership::Untested) };
         if !alone.fails_with(symptom) {
             return Ok(Membership::Differs);
         }
     }
-    test_without(trial, cause, symptom, run)
+    test_without(run, cause, symptom, run_case)
 }
 
 /// The second half of that test.
 pub(super) fn test_without(
-    trial: &Trial,
-    cause: &Trial,
+    run: &SearchRun,
+    cause: &SearchRun,
     symptom: &str,
-    run: RunCase<'_>,
+    run_case: RunCase<'_>,
 ) -> Result<Membership, RunError> {
-    let is_other = |fault: &DrawnFault| !cause.case.effective_faults().any(|it| trial.is_like(fault, cause, it));
-    if trial.case.effective_faults().all(is_other) {
+    let is_other = |fault: &DrawnFault| !cause.case.effective_faults().any(|it| run.is_like(fault, cause, it));
+    if run.case.effective_faults().all(is_other) {
         return Ok(Membership::Joins);
     }
-    Ok(match run(filtered(&trial.case, is_other))? {
+    Ok(match run_case(filtered(&run.case, is_other))? {
         None => Membership::Untested,
         Some(without) if without.fails_with(symptom) => {
-            Membership::FailsWithout(Box::new(Trial { number: trial.number, ..without }))
+            Membership::FailsWithout(Box::new(SearchRun { number: run.number, ..without }))
         }
-        Some(Trial { outcome: Outcome::Error(_), .. }) => Membership::Differs,
+        Some(SearchRun { outcome: Outcome::Error(_), .. }) => Membership::Differs,
         Some(_) => Membership::Joins,
     })
 }
 
 /// Whether a run may have become another bug while it lost its settings: with them, its smallest form passes.
 pub(super) fn may_have_slipped(
-    first: &Trial,
-    smallest: &Trial,
+    first: &SearchRun,
+    smallest: &SearchRun,
     symptom: &str,
-    run: RunCase<'_>,
+    run_case: RunCase<'_>,
 ) -> Result<bool, RunError> {
     if first.case.names_operations() || smallest.case.has_settings_of(&first.case) {
         return Ok(false);
     }
     let mut case = smallest.case.clone();
     case.settings.extend(first.case.drawn_settings().map(|(key, value)| (key.clone(), value.clone())));
-    Ok(run(case)?.is_some_and(|trial| !trial.fails_with(symptom)))
+    Ok(run_case(case)?.is_some_and(|run| !run.fails_with(symptom)))
 }
 
 /// The run whose faults stand for a minimised one. If those fail at other times too, their crash points
 /// are chance, and any fault of their kinds is like them.
-pub(super) fn cause_of(smallest: &Trial, symptom: &str, run: RunCase<'_>) -> Result<Trial, RunError> {
+pub(super) fn cause_of(smallest: &SearchRun, symptom: &str, run_case: RunCase<'_>) -> Result<SearchRun, RunError> {
     let mut cause = smallest.clone();
     let faults = || smallest.case.effective_faults();
     if smallest.case.has_moves() || faults().any(DrawnFault::is_at_call) || faults().all(|it| it.trigger.is_none()) {
@@ -89,7 +94,7 @@ pub(super) fn cause_of(smallest: &Trial, symptom: &str, run: RunCase<'_>) -> Res
         if let Some(load_ms) = case.load_ms() {
             case.set_load_ms(load_ms + delay_ms);
         }
-        match run(case)? {
+        match run_case(case)? {
             Some(timed) if timed.fails_with(symptom) => cause = timed,
             _ => return Ok(smallest.clone()),
         }
@@ -110,10 +115,10 @@ mod tests {
     use crate::kinds::{KILL, Kind, PAUSE};
 
     /// A run with these faults, which has failed if `fails` says so.
-    fn trial(mut case: Case, fails: fn(&Case) -> bool) -> Trial {
+    fn run(mut case: Case, fails: fn(&Case) -> bool) -> SearchRun {
         case.faults.iter_mut().for_each(|fault| fault.began_ms = Some(fault.at_ms));
         let outcome = if fails(&case) { Outcome::Failed(["loss".into()].into()) } else { Outcome::Passed };
-        Trial::new(case, outcome)
+        SearchRun::new(case, outcome)
     }
 
     fn with_kinds(kinds: &[Kind]) -> Case {
@@ -126,8 +131,8 @@ mod tests {
 
     /// How a run with a kill and a pause stands to the group of a kill.
     fn membership(fails: fn(&Case) -> bool) -> Membership {
-        let [both, cause] = [&[&KILL, &PAUSE][..], &[&KILL]].map(|kinds| trial(with_kinds(kinds), |_| true));
-        test(&both, &cause, "loss", &|case| Ok(Some(trial(case, fails)))).unwrap()
+        let [both, cause] = [&[&KILL, &PAUSE][..], &[&KILL]].map(|kinds| run(with_kinds(kinds), |_| true));
+        test(&both, &cause, "loss", &|case| Ok(Some(run(case, fails)))).unwrap()
     }
 
     #[test]
@@ -145,7 +150,7 @@ mod tests {
             let mut case = with_kinds(&[&KILL]);
             let point = Failpoint { event: "rename".into(), matching: String::new(), following: None, before: true };
             case.faults[0].trigger = Some((point, 1));
-            let cause = cause_of(&trial(case, fails), "loss", &|case| Ok(Some(trial(case, fails)))).unwrap();
+            let cause = cause_of(&run(case, fails), "loss", &|case| Ok(Some(run(case, fails)))).unwrap();
             cause.case.faults[0].trigger.is_some()
         };
         assert!(keeps_point(|case| case.faults[0].at_ms < 200));

@@ -8,18 +8,18 @@ use run::shrink::PlanShrinker;
 
 use crate::case::{Case, DrawnFault};
 use crate::minimize::rules::{self, NARROWING_RULES, REMOVING_RULES, ShrinkRule, TIDYING_RULES};
+use crate::search_run::SearchRun;
 use crate::space::BasePlan;
-use crate::trial::Trial;
 
 /// The second seed is given up after so many runs in a row that have passed.
 const MAX_MISSES: usize = 12;
 
 pub(super) struct ShrinkPasses<'a> {
-    shrinker: &'a PlanShrinker<'a, Case, Trial>,
+    shrinker: &'a PlanShrinker<'a, Case, SearchRun>,
     plan: &'a BasePlan,
-    /// Gets each candidate, and its trial if that has failed.
-    report: &'a mut dyn FnMut(&Case, Option<&Trial>),
-    smallest: Trial,
+    /// Gets each candidate, and its run if that has failed.
+    report: &'a mut dyn FnMut(&Case, Option<&SearchRun>),
+    smallest: SearchRun,
     /// The plans that have run. Different rules often propose the same one.
     tried: BTreeSet<String>,
     /// Set while candidates get the second seed: how many more may pass.
@@ -28,10 +28,10 @@ pub(super) struct ShrinkPasses<'a> {
 
 impl<'a> ShrinkPasses<'a> {
     pub(super) fn new(
-        shrinker: &'a PlanShrinker<'a, Case, Trial>,
+        shrinker: &'a PlanShrinker<'a, Case, SearchRun>,
         plan: &'a BasePlan,
-        failed: Trial,
-        report: &'a mut dyn FnMut(&Case, Option<&Trial>),
+        failed: SearchRun,
+        report: &'a mut dyn FnMut(&Case, Option<&SearchRun>),
     ) -> ShrinkPasses<'a> {
         ShrinkPasses { shrinker, plan, report, smallest: failed, tried: BTreeSet::new(), misses_left: None }
     }
@@ -39,7 +39,7 @@ impl<'a> ShrinkPasses<'a> {
     /// Returns whether a smaller case has failed.
     pub(super) fn run(mut self) -> Result<bool, RunError> {
         let original = self.smallest.case.clone();
-        if let Some(at_ms) = self.smallest.suspect_ms {
+        if let Some(at_ms) = self.smallest.failure.suspect_ms {
             self.try_cases(rules::with_suspect(&self.smallest.case, at_ms))?;
         }
         self.apply(&REMOVING_RULES)?;
@@ -114,9 +114,9 @@ impl<'a> ShrinkPasses<'a> {
         if !case.has_moves()
             && let Some(end_ms) = case.faults.iter().map(DrawnFault::end_ms).max()
         {
-            let recover_ms = case.recover_ms().unwrap_or(self.plan.recover_ms);
+            let recover_ms = case.recover_ms().unwrap_or(self.plan.times.recover_ms);
             let needed_ms = (end_ms + recover_ms).next_multiple_of(1000);
-            case.set_load_ms(needed_ms.min(case.load_ms().unwrap_or(self.plan.load_ms)));
+            case.set_load_ms(needed_ms.min(case.load_ms().unwrap_or(self.plan.times.load_ms)));
         }
         case
     }
@@ -144,22 +144,23 @@ mod tests {
             kill.options.insert("target".into(), "'n1'".into());
             case.faults.push(kill);
         }
-        let try_case = |case: &Case, _: &SeedJob<'_>| -> Result<Option<Trial>, RunError> {
-            let trial = Trial { case: case.clone(), ..passed_run() };
-            Ok(if fails(&kills(case), case.seed) { Some(trial) } else { None })
+        let try_case = |case: &Case, _: &SeedJob<'_>| -> Result<Option<SearchRun>, RunError> {
+            let run = SearchRun { case: case.clone(), ..passed_run() };
+            Ok(if fails(&kills(case), case.seed) { Some(run) } else { None })
         };
         let stop = Stop::default();
         let shrinker = PlanShrinker::new(&try_case, 1, Instant::now() + Duration::from_secs(3600), &stop);
         let mut left = kills(&case);
         let mut tried = Vec::new();
-        let mut report = |case: &Case, failed: Option<&Trial>| {
+        let mut report = |case: &Case, failed: Option<&SearchRun>| {
             assert!(!tried.contains(case), "{case:?} runs twice");
             tried.push(case.clone());
             if failed.is_some() {
                 left = kills(case);
             }
         };
-        let failed = Trial { case, suspect_ms, ..passed_run() };
+        let mut failed = SearchRun { case, ..passed_run() };
+        failed.failure.suspect_ms = suspect_ms;
         ShrinkPasses::new(&shrinker, &cluster(""), failed, &mut report).run().unwrap();
         (left, tried.len())
     }

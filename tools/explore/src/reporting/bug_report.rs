@@ -11,7 +11,7 @@ use virtual_backend::RECENT_CALLS_FILE;
 use crate::case::{Case, DrawnFault};
 use crate::kinds;
 use crate::reporting::failure::Failure;
-use crate::running::{TrialRunner, symptoms};
+use crate::running::{CaseRunner, symptoms};
 
 /// A code block does not wrap by itself.
 const WIDTH: usize = 96;
@@ -24,7 +24,7 @@ const MAX_EVIDENCE_LINES: usize = 16;
 /// So long after a crash, no node has been started again.
 const AFTER_FAULT_SECONDS: f64 = 0.001;
 
-pub(crate) fn render(failure: &Failure, results: &RunResults, case: &Case, runner: &TrialRunner<'_>) -> String {
+pub(crate) fn render(failure: &Failure, results: &RunResults, case: &Case, runner: &CaseRunner<'_>) -> String {
     let mut text = first_screen(failure, &runner.plan.name);
     let versions = results.versions.iter().map(|fact| format!("{}: {}", fact.name, fact.value));
     text += &section("Versions", &Vec::from_iter(versions));
@@ -42,7 +42,7 @@ pub(crate) fn render(failure: &Failure, results: &RunResults, case: &Case, runne
     text += &section("The last faults", &Vec::from_iter(latest.iter().copied().flat_map(describe)));
     let crash = faults.iter().rfind(|fault| kinds::find(&fault.kind).is_some_and(|kind| kind.is_crash()));
     let moment =
-        if runner.plan.is_traced && needs_system_calls(failure, case) { crash.or(faults.last()) } else { None };
+        if runner.plan.testbed.is_traced && needs_system_calls(failure, case) { crash.or(faults.last()) } else { None };
     if let Some(fault) = moment
         && failure.repeats == Some(true)
         && !runner.stop.is_set()
@@ -80,7 +80,7 @@ fn needs_system_calls(failure: &Failure, case: &Case) -> bool {
     let involves_disk = |fault: &DrawnFault| {
         fault.kind.loses_unsynced_writes()
             || fault.kind.is_destructive()
-            || fault.kind.name.ends_with("-disk")
+            || fault.kind.name().ends_with("-disk")
             || fault.trigger.as_ref().is_some_and(|(point, _)| point.is_on_file())
             || (fault.kind.is_crash() && has_own_files)
     };

@@ -48,18 +48,22 @@ struct TestedCall {
 
 impl CallSummary {
     pub(crate) fn new(plan: &BasePlan, coverage: &Coverage) -> CallSummary {
-        let mut summary =
-            CallSummary { is_cut_short: coverage.calls.is_full(), omits_zeros: plan.has_api, ..CallSummary::default() };
-        let names = RoleNames::from_plan(plan);
+        let mut summary = CallSummary {
+            is_cut_short: coverage.calls.is_full(),
+            omits_zeros: plan.api.is_tested,
+            ..CallSummary::default()
+        };
+        let names = RoleNames::from_nodes(&plan.nodes);
         for profile in coverage.calls.targets(plan, &coverage.services) {
             let call = profile.call.clone();
-            let is_spared = plan.application_kills.reason.is_none() && !plan.nodes_to_kill(None).contains(&call.from);
+            let is_spared =
+                plan.api.application_kills.reason.is_none() && !plan.nodes_to_kill(None).contains(&call.from);
             if profile.impact == CallImpact::Write && call.from != CLIENTS && plan.allows(&KILL) && is_spared {
                 summary.spared_callers.insert(names.node(&call.from));
             }
             let kinds = kinds_for(profile, plan).into_iter();
             let faults =
-                BTreeMap::from_iter(kinds.map(|(kind, _)| (kind.name, coverage.calls.tries(&call, kind).hits)));
+                BTreeMap::from_iter(kinds.map(|(kind, _)| (kind.name(), coverage.calls.tries(&call, kind).hits)));
             if !faults.is_empty() {
                 let link = names.part(Some(&call.from), &call.to);
                 if let Some(tls) = profile.tls {

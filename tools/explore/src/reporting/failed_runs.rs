@@ -10,8 +10,8 @@ use serde::Serialize;
 
 use crate::reporting::failure::{Failure, plan_text};
 use crate::reporting::summary::counted;
+use crate::search_run::SearchRun;
 use crate::space::BasePlan;
-use crate::trial::Trial;
 
 const FOLDER: &str = "failed";
 
@@ -24,27 +24,27 @@ pub(crate) struct FailedRun {
     failures: Vec<String>,
 }
 
-/// Saves the plan of each failed trial.
+/// Saves the plan of each failed run.
 pub(crate) fn save(
     plan: &BasePlan,
     folder: &Path,
-    trials: &[Trial],
+    runs: &[SearchRun],
     failures: &[Failure],
 ) -> Result<Vec<FailedRun>, RunError> {
-    let mut runs = Vec::new();
-    for trial in trials {
-        let Some(symptom) = trial.symptoms().next() else { continue };
-        let file = folder.join(FOLDER).join(format!("{}.toml", trial.number));
+    let mut failed = Vec::new();
+    for run in runs {
+        let Some(symptom) = run.symptoms().next() else { continue };
+        let file = folder.join(FOLDER).join(format!("{}.toml", run.number));
         // A resumed search has saved the earlier ones.
         if !file.exists() {
             fs::create_dir_all(folder.join(FOLDER))?;
-            fs::write(&file, plan_text(plan, trial, &trial.headline(symptom), &[])?.text)?;
+            fs::write(&file, plan_text(plan, run, &run.headline(symptom), &[])?.text)?;
         }
-        let shown = failures.iter().filter(|failure| failure.trials.contains(&trial.number));
+        let shown = failures.iter().filter(|failure| failure.run_numbers.contains(&run.number));
         let failures = shown.map(|failure| failure.plan.clone()).collect();
-        runs.push(FailedRun { number: trial.number, plan: short_path(&file), failures });
+        failed.push(FailedRun { number: run.number, plan: short_path(&file), failures });
     }
-    Ok(runs)
+    Ok(failed)
 }
 
 /// The line of the summary on the runs that no failure counts.

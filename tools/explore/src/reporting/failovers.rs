@@ -33,7 +33,7 @@ impl FailoverSummary {
             catch_up_seconds: times.usual_catch_up_ms().map(seconds),
             longest_wait_seconds: times.longest_without_failover_ms().map(seconds),
             is_expected,
-            is_required: is_expected && plan.scheduled_failover_ms.is_some() && plan.may_hit_all(),
+            is_required: is_expected && plan.faults.scheduled_failover_ms.is_some() && plan.nodes.may_hit_all(),
         }
     }
 

@@ -16,11 +16,11 @@ use crate::case::{Case, DrawnFault};
 use crate::minimize::FailureGroup;
 use crate::reporting::summary::{listed, tally};
 use crate::reporting::{bug_report, test_command};
-use crate::running::TrialRunner;
-use crate::space::BasePlan;
+use crate::running::CaseRunner;
+use crate::search_run::SearchRun;
 use crate::space::render::SavedPlan;
 use crate::space::role_names::RoleNames;
-use crate::trial::Trial;
+use crate::space::{BasePlan, PlanTestbed};
 
 const DIAGRAM_WIDTH: usize = 100;
 
@@ -48,7 +48,7 @@ pub struct Failure {
     pub runs: usize,
     /// Their numbers.
     #[serde(skip)]
-    pub(super) trials: BTreeSet<u64>,
+    pub(super) run_numbers: BTreeSet<u64>,
     /// The faults of the smallest run, by kind and crash point, each with its count.
     pub faults: BTreeMap<String, usize>,
     /// The nodes and links that those faults have hit.
@@ -105,13 +105,13 @@ pub struct Failure {
 
 /// Saves the plan and the report of each bug. Those of an earlier part of the search stay.
 pub(crate) fn save_all(
-    runner: &TrialRunner<'_>,
+    runner: &CaseRunner<'_>,
     folder: &Path,
     mut groups: Vec<FailureGroup>,
 ) -> Result<Vec<Failure>, RunError> {
     groups.sort_by_key(|group| symptom_rank(&group.smallest.signature(&group.symptom)));
     // What users see comes first, and of that what needs no fault.
-    if runner.plan.has_recording {
+    if runner.plan.api.has_recording {
         let rank = |finding: &ApiFinding| (finding.is_only_in_rows, finding.operations.len() == 1);
         groups.sort_by_key(|group| (group.smallest.api_finding(&group.symptom).map(rank), group.smallest.number));
     }
@@ -149,18 +149,18 @@ fn symptom_rank(symptom: &Signature) -> u8 {
 }
 
 /// Saves the plan of the first kept run with a symptom, as it is.
-pub(crate) fn save_first(runner: &TrialRunner<'_>, folder: &Path, trials: &[Trial], symptom: &str) -> Option<Failure> {
-    let trial = trials.iter().find(|trial| trial.run.is_some() && trial.fails_with(symptom))?;
-    let mut failure = Failure::from_groups(runner.plan, &FailureGroup::new(symptom, trial.clone()), &[]);
-    failure.add_results(&read_results(runner, trial).unwrap_or_default());
+pub(crate) fn save_first(runner: &CaseRunner<'_>, folder: &Path, runs: &[SearchRun], symptom: &str) -> Option<Failure> {
+    let run = runs.iter().find(|run| run.folder_name.is_some() && run.fails_with(symptom))?;
+    let mut failure = Failure::from_groups(runner.plan, &FailureGroup::new(symptom, run.clone()), &[]);
+    failure.add_results(&read_results(runner, run).unwrap_or_default());
     // If the disk is full, the run's own plan still repeats it on this machine.
-    let of_run = runner.runs.join(trial.run.as_ref()?).join("plan.toml");
-    let file = save_plan(runner.plan, &mut failure, trial, folder).unwrap_or(of_run);
+    let of_run = runner.runs.join(run.folder_name.as_ref()?).join("plan.toml");
+    let file = save_plan(runner.plan, &mut failure, run, folder).unwrap_or(of_run);
     Some(Failure { plan: short_path(&file), ..failure })
 }
 
-fn read_results(runner: &TrialRunner<'_>, trial: &Trial) -> Option<RunResults> {
-    Folder::open(&runner.runs.join(trial.run.as_ref()?)).ok()?.read_json("results.json")
+fn read_results(runner: &CaseRunner<'_>, run: &SearchRun) -> Option<RunResults> {
+    Folder::open(&runner.runs.join(run.folder_name.as_ref()?)).ok()?.read_json("results.json")
 }
 
 /// Whether another symptom comes from the same places. Faults at fixed times do not show that.
@@ -173,7 +173,7 @@ fn has_same_cause(group: &FailureGroup, other: &FailureGroup) -> bool {
     has_places(group)
         && has_places(other)
         && !other.smallest.signature(&other.symptom).is_specific
-        && group.smallest.has_fault_before_load == other.smallest.has_fault_before_load
+        && group.smallest.effects.has_fault_before_load == other.smallest.effects.has_fault_before_load
         && other.smallest.has_faults_like(&group.smallest)
 }
 
@@ -187,8 +187,8 @@ fn is_same_run(group: &FailureGroup, other: &FailureGroup) -> bool {
         && !other.smallest.signature(&other.symptom).is_specific
 }
 
-fn save_plan(plan: &BasePlan, failure: &mut Failure, trial: &Trial, folder: &Path) -> Result<PathBuf, RunError> {
-    let SavedPlan { text, variables } = plan_text(plan, trial, &failure.headline, &failure.cause())?;
+fn save_plan(plan: &BasePlan, failure: &mut Failure, run: &SearchRun, folder: &Path) -> Result<PathBuf, RunError> {
+    let SavedPlan { text, variables } = plan_text(plan, run, &failure.headline, &failure.cause())?;
     failure.variables = variables;
     let is_free = |file: &PathBuf| fs::read(file).map_or(true, |saved| saved == text.as_bytes());
     let file = (1..).map(|number| folder.join(format!("{number}.toml"))).find(is_free).expect("numbers do not end");
@@ -197,18 +197,18 @@ fn save_plan(plan: &BasePlan, failure: &mut Failure, trial: &Trial, folder: &Pat
     Ok(file)
 }
 
-/// The plan that repeats a failed trial, below a title and these comments.
+/// The plan that repeats a failed run, below a title and these comments.
 pub(super) fn plan_text(
     plan: &BasePlan,
-    trial: &Trial,
+    run: &SearchRun,
     headline: &str,
     comments: &[String],
 ) -> Result<SavedPlan, RunError> {
-    let case = &trial.case;
+    let case = &run.case;
     let comment = |line: &String| format!("# {}\n", line.chars().map(base::escape::printable).collect::<String>());
     let title = format!("Found by `assize explore` {}: {headline}", base::release::description());
-    let max_calls = if trial.has_symptom(FindingKind::Livelock) { case.max_calls } else { None };
-    let saved = plan.render_for_saving(&Case { max_calls, ..case.clone() }, &trial.versions)?;
+    let max_calls = if run.has_symptom(FindingKind::Livelock) { case.max_calls } else { None };
+    let saved = plan.render_for_saving(&Case { max_calls, ..case.clone() }, &run.failure.versions)?;
     let variables =
         Vec::from_iter(saved.variables.iter().map(|it| format!("set the variable {}: {}", it.name, it.place)));
     let header: String = [title].iter().chain(comments).chain(&variables).map(comment).collect();
@@ -231,7 +231,7 @@ fn fault_names(case: &Case) -> impl Iterator<Item = String> {
 }
 
 fn hit_services(plan: &BasePlan, case: &Case) -> BTreeSet<String> {
-    let names = RoleNames::from_plan(plan);
+    let names = RoleNames::from_nodes(&plan.nodes);
     let mut services = BTreeSet::new();
     for fault in case.effective_faults() {
         services.extend(fault.nodes.iter().map(|node| names.part(fault.name_in("from"), node)));
@@ -239,11 +239,11 @@ fn hit_services(plan: &BasePlan, case: &Case) -> BTreeSet<String> {
     services
 }
 
-fn disk_assumption(plan: &BasePlan, trial: &Trial) -> Option<&'static str> {
-    if trial.case.effective_faults().all(|fault| !fault.kind.loses_unsynced_writes()) {
-        return trial.case.effective_faults().any(|fault| fault.kind.is_crash()).then_some("nothing");
+fn disk_assumption(testbed: &PlanTestbed, run: &SearchRun) -> Option<&'static str> {
+    if run.case.effective_faults().all(|fault| !fault.kind.loses_unsynced_writes()) {
+        return run.case.effective_faults().any(|fault| fault.kind.is_crash()).then_some("nothing");
     }
-    let is_posix = trial.case.settings.get("virtual.disk").map_or(plan.has_posix_disk, |disk| disk == "posix");
+    let is_posix = run.case.settings.get("virtual.disk").map_or(testbed.has_posix_disk, |disk| disk == "posix");
     Some(if is_posix { "posix" } else { "ext4" })
 }
 
@@ -253,20 +253,20 @@ impl Failure {
         let signature = smallest.signature(symptom);
         let with_other_symptom = || others.iter().filter(|other| other.symptom != *symptom);
         let workload_fault = smallest.api_finding(symptom).and_then(|finding| finding.fault.clone());
-        let trials = BTreeSet::from_iter(others.iter().chain([group]).flat_map(|it| it.trials.iter().copied()));
+        let run_numbers = BTreeSet::from_iter(others.iter().chain([group]).flat_map(|it| it.runs.iter().copied()));
         Failure {
             what_happened: smallest.headline(symptom),
             headline: smallest.headline(symptom),
             symptom: symptom.clone(),
             kind: signature.kind,
             is_specific: signature.is_specific,
-            findings: others
-                .iter()
-                .fold(smallest.findings.clone(), |all, it| [all, it.smallest.findings.clone()].concat()),
-            evidence: smallest.api_finding(symptom).map_or(&smallest.evidence, |it| &it.explanation).clone(),
+            findings: others.iter().fold(smallest.failure.findings.clone(), |all, it| {
+                [all, it.smallest.failure.findings.clone()].concat()
+            }),
+            evidence: smallest.api_finding(symptom).map_or(&smallest.failure.evidence, |it| &it.explanation).clone(),
             brief: smallest.api_finding(symptom).map(|it| it.brief.clone()).unwrap_or_default(),
-            runs: trials.len(),
-            trials,
+            runs: run_numbers.len(),
+            run_numbers,
             faults: tally(fault_names(&smallest.case).chain(workload_fault)),
             targets: smallest.case.effective_faults().flat_map(DrawnFault::targets).collect(),
             services: hit_services(plan, &smallest.case),
@@ -274,16 +274,16 @@ impl Failure {
             settings: smallest.case.settings.clone(),
             seed: smallest.case.seed,
             plan: String::new(),
-            run: smallest.run.clone(),
+            run: smallest.folder_name.clone(),
             repeats: *repeats,
             other_symptoms: with_other_symptom().map(|it| it.symptom.clone()).collect(),
             other_headlines: with_other_symptom().map(|it| it.smallest.headline(&it.symptom)).collect(),
-            is_in_first_start: smallest.has_fault_before_load && !smallest.case.uses_saved_start,
-            disk: disk_assumption(plan, smallest).map(String::from),
+            is_in_first_start: smallest.effects.has_fault_before_load && !smallest.case.uses_saved_start,
+            disk: disk_assumption(&plan.testbed, smallest).map(String::from),
             report: String::new(),
             script: None,
             names_operations: smallest.case.names_operations(),
-            has_recording: plan.has_recording,
+            has_recording: plan.api.has_recording,
             variables: Vec::new(),
             diagram: None,
             main_finding: None,

@@ -8,28 +8,28 @@ use run_index::IndexedSearch;
 
 use crate::reporting::page;
 use crate::reporting::summary::ExploreSummary;
-use crate::running::TrialRunner;
-use crate::trial::Trial;
+use crate::running::CaseRunner;
+use crate::search_run::SearchRun;
 
 /// Writes what is known so far, which stays if the search is killed.
 pub(crate) fn write_progress(
     summary: &ExploreSummary,
-    trials: &[Trial],
-    runner: &TrialRunner<'_>,
+    runs: &[SearchRun],
+    runner: &CaseRunner<'_>,
     folder: &Path,
 ) -> io::Result<()> {
     write_api_record(runner, folder)?;
-    replace(folder, "report.html", &page::render(summary, trials))?;
+    replace(folder, "report.html", &page::render(summary, runs))?;
     replace(folder, IndexedSearch::PROGRESS_FILE, &summary.to_json())
 }
 
 pub(crate) fn write_result(
     summary: &ExploreSummary,
-    trials: &[Trial],
-    runner: &TrialRunner<'_>,
+    runs: &[SearchRun],
+    runner: &CaseRunner<'_>,
     folder: &Path,
 ) -> io::Result<()> {
-    replace(folder, "report.html", &page::render(summary, trials))?;
+    replace(folder, "report.html", &page::render(summary, runs))?;
     write_api_record(runner, folder)?;
     replace(folder, "summary.json", &summary.to_json())?;
     match fs::remove_file(folder.join(IndexedSearch::PROGRESS_FILE)) {
@@ -38,8 +38,8 @@ pub(crate) fn write_result(
     }
 }
 
-fn write_api_record(runner: &TrialRunner<'_>, folder: &Path) -> io::Result<()> {
-    if !runner.plan.has_api {
+fn write_api_record(runner: &CaseRunner<'_>, folder: &Path) -> io::Result<()> {
+    if !runner.plan.api.is_tested {
         return Ok(());
     }
     replace(folder, ApiRecord::FILE, &serde_json::to_string_pretty(&*base::thread::lock(&runner.api_record))?)

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::reporting::summary::{counted, tally};
-use crate::trial::Trial;
+use crate::search_run::SearchRun;
 
 #[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct MoveSummary {
@@ -16,8 +16,8 @@ pub(crate) struct MoveSummary {
 }
 
 impl MoveSummary {
-    pub(crate) fn from_trials(trials: &[Trial]) -> MoveSummary {
-        let begun = || trials.iter().flat_map(|trial| &trial.moves);
+    pub(crate) fn from_runs(runs: &[SearchRun]) -> MoveSummary {
+        let begun = || runs.iter().flat_map(|run| &run.effects.moves);
         let moves_by_name = tally(begun().filter(|it| it.completed).map(|it| it.name.clone()));
         MoveSummary { moves_begun: begun().count(), moves_completed: moves_by_name.values().sum(), moves_by_name }
     }

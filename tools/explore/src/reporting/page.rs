@@ -9,7 +9,7 @@ use runner::folder::shell_word;
 use crate::reporting::failure::Failure;
 use crate::reporting::summary::{ExploreSummary, counted};
 use crate::reporting::{calls, failed_runs, service_map};
-use crate::trial::Trial;
+use crate::search_run::SearchRun;
 
 const OWN_STYLE: &str = "\
 .plot .failed { fill: var(--bad); opacity: .35 }
@@ -22,12 +22,12 @@ header.bad h1 { font-size: 27px; letter-spacing: 0; margin: 0 0 14px } header.ba
 static STYLE: LazyLock<String> =
     LazyLock::new(|| [RunResults::STYLE, calls::STYLE, service_map::STYLE, OWN_STYLE].concat());
 
-pub(crate) fn render(summary: &ExploreSummary, trials: &[Trial]) -> String {
+pub(crate) fn render(summary: &ExploreSummary, runs: &[SearchRun]) -> String {
     let body = header(summary)
-        + html::section("failed", "All failed runs", failed_runs::to_html(&summary.failed_runs))
+        + html::section("failed", "All failed runs", failed_runs::to_html(&summary.outcomes.failed_runs))
         + html::section("services", "Where the faults went", fault_map(summary))
-        + html::section("calls", "Calls between services", summary.calls.to_html())
-        + html::section("progress", "Progress", progress(summary, trials))
+        + html::section("calls", "Calls between services", summary.coverage.calls.to_html())
+        + html::section("progress", "Progress", progress(summary, runs))
         + html::section("method", "What was tested", html::list("", lines(&summary.details())));
     html::page(&format!("{}: {}", summary.name, summary.headline()), &STYLE, body)
 }
@@ -35,7 +35,7 @@ pub(crate) fn render(summary: &ExploreSummary, trials: &[Trial]) -> String {
 fn header(summary: &ExploreSummary) -> Markup {
     let facts = [summary.name.as_str(), &format!("assize {}", summary.version)];
     let headline = summary.headline();
-    let lead = html::paragraph("lead", &headline) + html::list("", lines(&summary.reach));
+    let lead = html::paragraph("lead", &headline) + html::list("", lines(&summary.api.reach));
     let failures: Markup = summary.failures.iter().map(failure).collect();
     let content = markup!("<div id=\"failures\">{}</div>\n", failures) + figures(summary);
     match summary.exit_code() {
@@ -47,13 +47,13 @@ fn header(summary: &ExploreSummary) -> Markup {
 
 fn figures(summary: &ExploreSummary) -> Markup {
     let mut figures = vec![
-        ("Runs", summary.runs),
-        ("Passed", summary.passed),
-        ("Failed", summary.failed),
-        ("Faults", summary.faults),
-        ("Events reached", summary.reached),
+        ("Runs", summary.outcomes.runs),
+        ("Passed", summary.outcomes.passed),
+        ("Failed", summary.outcomes.failed),
+        ("Faults", summary.coverage.faults),
+        ("Events reached", summary.coverage.reached),
     ];
-    if summary.has_api {
+    if summary.api.is_tested {
         figures.retain(|(_, count)| *count > 0);
     }
     let figures: Markup =
@@ -63,10 +63,10 @@ fn figures(summary: &ExploreSummary) -> Markup {
 
 /// The races of an API need no fault, so such a search may have had none. A test command alone has no services.
 fn fault_map(summary: &ExploreSummary) -> Markup {
-    if summary.tests.is_alone || (summary.has_api && summary.faults == 0) {
+    if summary.tests.is_alone || (summary.api.is_tested && summary.coverage.faults == 0) {
         return Markup::default();
     }
-    service_map::render(&summary.services)
+    service_map::render(&summary.coverage.services)
 }
 
 fn lines(lines: &[String]) -> Markup {
@@ -89,19 +89,19 @@ fn failure(failure: &Failure) -> Markup {
 }
 
 /// The coverage curve. If it is flat, more time will not help, but a wider plan may.
-fn progress(summary: &ExploreSummary, trials: &[Trial]) -> Markup {
-    if summary.has_api && summary.reached == 0 {
+fn progress(summary: &ExploreSummary, runs: &[SearchRun]) -> Markup {
+    if summary.api.is_tested && summary.coverage.reached == 0 {
         return Markup::default();
     }
     let (mut steps, mut reached) = (Vec::new(), 0.0);
-    for (index, trial) in trials.iter().enumerate() {
-        reached += trial.reached() as f64;
+    for (index, run) in runs.iter().enumerate() {
+        reached += run.reached() as f64;
         steps.push((index as f64, index as f64 + 1.0, reached));
     }
-    let runs = Axis::linear(0.0, trials.len().max(1) as f64);
-    let runs = runs.with_round_ticks(trials.len().clamp(1, 8) as u32, &|runs| format!("{runs}"));
-    let mut chart = Chart::new(runs, Axis::counts(reached), None);
-    for (_, step) in trials.iter().zip(&steps).filter(|(trial, _)| trial.symptoms().next().is_some()) {
+    let axis = Axis::linear(0.0, runs.len().max(1) as f64);
+    let axis = axis.with_round_ticks(runs.len().clamp(1, 8) as u32, &|count| format!("{count}"));
+    let mut chart = Chart::new(axis, Axis::counts(reached), None);
+    for (_, step) in runs.iter().zip(&steps).filter(|(run, _)| run.symptoms().next().is_some()) {
         chart.band("failed", (step.0, step.1), 1.0);
     }
     chart.steps("line", &steps);

@@ -7,9 +7,9 @@ use serde::Serialize;
 
 use crate::coverage::Coverage;
 use crate::reporting::summary::{counted, listed};
+use crate::search_run::SearchRun;
 use crate::space::BasePlan;
 use crate::strategies::request_calls;
-use crate::trial::Trial;
 
 const MAX_LISTED: usize = 8;
 
@@ -34,8 +34,8 @@ pub(crate) struct RecordingSummary {
 }
 
 impl RecordingSummary {
-    pub(crate) fn new(plan: &BasePlan, trials: &[Trial], coverage: &Coverage) -> RecordingSummary {
-        if !plan.has_recording {
+    pub(crate) fn new(plan: &BasePlan, runs: &[SearchRun], coverage: &Coverage) -> RecordingSummary {
+        if !plan.api.has_recording {
             return RecordingSummary::default();
         }
         let mut cleared_suspects = coverage.suspects.cleared();
@@ -44,8 +44,8 @@ impl RecordingSummary {
                 cleared_suspects.insert(format!("step {test} with wrong {wrong}"));
             }
         }
-        let ledger = settled_ledger(trials, coverage);
-        let races = Vec::from_iter(plan.api_pairs.iter().map(|pair| pair.test()));
+        let ledger = settled_ledger(runs, coverage);
+        let races = Vec::from_iter(plan.api.pairs.iter().map(|pair| pair.test()));
         let faults =
             Vec::from_iter(request_calls::planned_writes(plan, coverage).into_iter().cloned().map(TestName::Faults));
         let mut count_lines = vec![count_line(&ledger, &races, "pairs")];
@@ -76,18 +76,18 @@ impl RecordingSummary {
 }
 
 /// The ledger of all runs, with what the fresh runs have shown and with the tests that have broken off.
-pub(super) fn settled_ledger(trials: &[Trial], coverage: &Coverage) -> TestLedger {
+pub(super) fn settled_ledger(runs: &[SearchRun], coverage: &Coverage) -> TestLedger {
     let mut ledger = coverage.api_ledger.clone();
     coverage.suspects.settle(&mut ledger);
-    trials.iter().for_each(|trial| block_unfinished_tests(trial, &mut ledger));
+    runs.iter().for_each(|run| block_unfinished_tests(run, &mut ledger));
     ledger
 }
 
 /// A test whose run has broken off has had its turn, and may itself have broken the system.
-fn block_unfinished_tests(trial: &Trial, ledger: &mut TestLedger) {
-    let Some(why) = trial.undecided_reason() else { return };
-    let races = trial.case.pairs().into_iter().map(TestName::Race);
-    for test in races.chain(trial.case.broken_operations().into_iter().map(TestName::Faults)) {
+fn block_unfinished_tests(run: &SearchRun, ledger: &mut TestLedger) {
+    let Some(why) = run.undecided_reason() else { return };
+    let races = run.case.pairs().into_iter().map(TestName::Race);
+    for test in races.chain(run.case.broken_operations().into_iter().map(TestName::Faults)) {
         if ledger.end_of(&test).is_none() {
             let reason = format!("its run has had no verdict: {why}");
             ledger.add(&test, TestEnd::Blocked { step: test.operations()[0].clone(), reason });

@@ -8,8 +8,8 @@ use serde::Serialize;
 
 use crate::coverage::Coverage;
 use crate::reporting::summary::{counted, listed};
+use crate::search_run::{Outcome, SearchRun};
 use crate::space::BasePlan;
-use crate::trial::{Outcome, Trial};
 
 /// A command is given up when it has failed so often without a pass, or a few times and for so long.
 const MAX_FAILED_RUNS: usize = 20;
@@ -41,18 +41,18 @@ pub(crate) struct TestCommandSummary {
 }
 
 impl TestCommandSummary {
-    pub(crate) fn new(plan: &BasePlan, trials: &[Trial], coverage: &Coverage) -> TestCommandSummary {
-        let holds = trials.iter().filter_map(|trial| trial.case.test_hold.as_ref());
+    pub(crate) fn new(plan: &BasePlan, runs: &[SearchRun], coverage: &Coverage) -> TestCommandSummary {
+        let holds = runs.iter().filter_map(|run| run.case.test_hold.as_ref());
         let tried = BTreeSet::from_iter(holds.flat_map(|hold| &hold.functions));
         let known = Vec::from_iter(coverage.test_places.classes.values().flatten());
-        let of_tests = trials.iter().filter(|trial| trial.case.thread_order.as_ref().is_none_or(|it| !it.is_for_nodes));
+        let of_tests = runs.iter().filter(|run| run.case.thread_order.as_ref().is_none_or(|it| !it.is_for_nodes));
         TestCommandSummary {
-            test_threads_held: of_tests.map(|trial| trial.test_threads.held).sum(),
-            thread_orders: trials.iter().filter(|trial| trial.case.thread_order.is_some()).count(),
-            always_fails: plan.is_for_command && has_never_passed(trials) && trials.len() >= MIN_FAILED_RUNS,
+            test_threads_held: of_tests.map(|run| run.reach.test_threads.held).sum(),
+            thread_orders: runs.iter().filter(|run| run.case.thread_order.is_some()).count(),
+            always_fails: plan.testbed.is_for_command && has_never_passed(runs) && runs.len() >= MIN_FAILED_RUNS,
             passed_plain_run: None,
             is_alone: plan.varies_only_tests(),
-            has_runs: !trials.is_empty(),
+            has_runs: !runs.is_empty(),
             places: (known.iter().filter(|place| tried.contains(**place)).count(), known.len()),
         }
     }
@@ -80,30 +80,30 @@ impl TestCommandSummary {
 }
 
 /// Whether a command has failed, and it is known whether it can also pass.
-pub(crate) fn is_settled(trials: &[Trial]) -> bool {
-    let seconds: f64 = trials.iter().map(|trial| trial.seconds).sum();
+pub(crate) fn is_settled(runs: &[SearchRun]) -> bool {
+    let seconds: f64 = runs.iter().map(|run| run.seconds).sum();
     let enough_runs = if seconds < MAX_FAILED_SECONDS { MAX_FAILED_RUNS } else { MIN_FAILED_RUNS };
-    trials.iter().any(has_failed) && (!has_never_passed(trials) || trials.len() >= enough_runs)
+    runs.iter().any(has_failed) && (!has_never_passed(runs) || runs.len() >= enough_runs)
 }
 
-fn has_never_passed(trials: &[Trial]) -> bool {
-    trials.first().is_some_and(has_failed) && trials.iter().all(|trial| trial.outcome != Outcome::Passed)
+fn has_never_passed(runs: &[SearchRun]) -> bool {
+    runs.first().is_some_and(has_failed) && runs.iter().all(|run| run.outcome != Outcome::Passed)
 }
 
-fn has_failed(trial: &Trial) -> bool {
-    trial.symptoms().next().is_some()
+fn has_failed(run: &SearchRun) -> bool {
+    run.symptoms().next().is_some()
 }
 
 /// Where the threads of a failed run were held, a line each.
-pub(crate) fn held_threads(trial: &Trial) -> Vec<String> {
-    let threads = &trial.test_threads;
-    let Some((heading, delay)) = describe_hold(trial).or_else(|| describe_order(trial)) else { return Vec::new() };
+pub(crate) fn held_threads(run: &SearchRun) -> Vec<String> {
+    let threads = &run.reach.test_threads;
+    let Some((heading, delay)) = describe_hold(run).or_else(|| describe_order(run)) else { return Vec::new() };
     let mut lines = vec![heading];
     // Earlier holds often only set the scene, so the latest comes first.
     let mut shown = BTreeSet::new();
     let stacks = threads.stacks.iter().rev().map(|stack| telling_frames(stack)).filter(|it| shown.insert(it.clone()));
     lines.extend(stacks.take(MAX_STACKS).flatten().map(|frame| format!("  {frame}")));
-    let is_proven_race = trial.findings.iter().any(|finding| finding.field("detector") == Some("race"));
+    let is_proven_race = run.failure.findings.iter().any(|finding| finding.field("detector") == Some("race"));
     if threads.has_outlasted_timeout && !is_proven_race {
         let delay = show_duration(delay);
         lines
@@ -113,9 +113,9 @@ pub(crate) fn held_threads(trial: &Trial) -> Vec<String> {
 }
 
 /// A line, and for how long threads were delayed.
-fn describe_hold(trial: &Trial) -> Option<(String, Duration)> {
-    let threads = &trial.test_threads;
-    let hold = trial.case.test_hold.as_ref()?;
+fn describe_hold(run: &SearchRun) -> Option<(String, Duration)> {
+    let threads = &run.reach.test_threads;
+    let hold = run.case.test_hold.as_ref()?;
     let place = match hold.functions.len() {
         ..=MAX_NAMED_FUNCTIONS => format!("`{}`", hold.functions.join("`, `")),
         count => counted(count, "function"),
@@ -125,11 +125,11 @@ fn describe_hold(trial: &Trial) -> Option<(String, Duration)> {
     (threads.held > 0).then_some((line, threads.held_for))
 }
 
-fn describe_order(trial: &Trial) -> Option<(String, Duration)> {
-    let order = trial.case.thread_order.as_ref()?;
+fn describe_order(run: &SearchRun) -> Option<(String, Duration)> {
+    let order = run.case.thread_order.as_ref()?;
     let starvation = Duration::from_micros(order.starvation_us);
     let line = match order.changes.as_ref()?.len() {
-        0 if trial.test_threads.stacks.is_empty() => "threads: they ran in another order".into(),
+        0 if run.reach.test_threads.stacks.is_empty() => "threads: they ran in another order".into(),
         0 => "held: a thread, while one that it had started or woken went first".into(),
         1 if starvation.is_zero() => "held: a thread, while the others went first".into(),
         1 => format!("held: a thread, for {}", show_duration(starvation)),

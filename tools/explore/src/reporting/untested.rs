@@ -12,9 +12,9 @@ use report::{Untested, UntestedKind, UntestedList};
 use crate::coverage::Coverage;
 use crate::reporting::recording::settled_ledger;
 use crate::reporting::summary::{counted, faults_by_kind, reason_signature, tally};
-use crate::space::BasePlan;
+use crate::search_run::SearchRun;
+use crate::space::{BasePlan, PlanApi};
 use crate::strategies::{pairs, request_calls};
-use crate::trial::Trial;
 
 /// A reason for no verdict keeps recurring if so many runs have it, and at least one in [`RECURRING_ONE_IN`].
 const MIN_RECURRING_RUNS: usize = 3;
@@ -23,21 +23,21 @@ const MAX_NAME_CHARACTERS: usize = 100;
 const MAX_LISTED: usize = 8;
 
 /// The list of a search that has ended. `jobs` is how many of its runs go on at once.
-pub(crate) fn collect(plan: &BasePlan, trials: &[Trial], coverage: &Coverage, jobs: usize) -> UntestedList {
+pub(crate) fn collect(plan: &BasePlan, runs: &[SearchRun], coverage: &Coverage, jobs: usize) -> UntestedList {
     let mut list = UntestedList::default();
-    let ledger = settled_ledger(trials, coverage);
+    let ledger = settled_ledger(runs, coverage);
     list.extend(ledger.untested());
-    if plan.has_recording {
-        list.extend(ledger.never_raced(&plan.api_pairs));
+    if plan.api.has_recording {
+        list.extend(ledger.never_raced(&plan.api.pairs));
     }
     // A search that has found a bug may have ended there, and one without a run says so itself.
-    if !trials.is_empty() && trials.iter().all(|trial| trial.symptoms().next().is_none()) {
-        list.extend(unused_faults(plan, trials, coverage));
-        list.extend(plan.restarts.untested_upgrade(&plan.kinds));
-        list.extend(recurring_reasons(trials));
-        list.extend(unlearnt_writes(plan));
+    if !runs.is_empty() && runs.iter().all(|run| run.symptoms().next().is_none()) {
+        list.extend(unused_faults(plan, runs, coverage));
+        list.extend(plan.faults.restarts.untested_upgrade(&plan.faults.kinds));
+        list.extend(recurring_reasons(runs));
+        list.extend(unlearnt_writes(&plan.api));
         let left = tests_without_turn(plan, coverage, &ledger);
-        let reason = out_of_time_reason(left.len(), ledger.ends().count(), trials, jobs);
+        let reason = out_of_time_reason(left.len(), ledger.ends().count(), runs, jobs);
         list.extend(left.iter().map(|test| out_of_time(test, &reason, plan)));
     }
     list.accept(&plan.accepted_untested);
@@ -66,11 +66,11 @@ pub(super) fn lines(list: &UntestedList) -> Vec<String> {
 }
 
 /// The listed kinds that more time would not bring.
-fn unused_faults(plan: &BasePlan, trials: &[Trial], coverage: &Coverage) -> Vec<Untested> {
-    let counts = faults_by_kind(plan, trials);
+fn unused_faults(plan: &BasePlan, runs: &[SearchRun], coverage: &Coverage) -> Vec<Untested> {
+    let counts = faults_by_kind(&plan.faults, runs);
     let possible = coverage.possible_kinds(plan);
-    let has_no_calls = plan.has_recording && request_calls::planned_writes(plan, coverage).is_empty();
-    let obstacle = |name: &str| match plan.kinds.iter().find(|kind| kind.name == name) {
+    let has_no_calls = plan.api.has_recording && request_calls::planned_writes(plan, coverage).is_empty();
+    let obstacle = |name: &str| match plan.faults.kinds.iter().find(|kind| kind.name() == name) {
         None => Some("a recording gets only `lost-reply`, `reset` and `kill`"),
         Some(_) if counts.get(name).is_some_and(|count| *count > 0) => None,
         Some(_) if has_no_calls => Some("no service was seen to call another"),
@@ -81,43 +81,43 @@ fn unused_faults(plan: &BasePlan, trials: &[Trial], coverage: &Coverage) -> Vec<
         let reason = format!("`explore.faults` lists it, but {}", known.or_else(|| obstacle(name))?);
         Some(Untested::new(UntestedKind::UnusedFault, *name, reason))
     };
-    plan.listed_kinds.iter().filter_map(entry).collect()
+    plan.faults.listed.iter().filter_map(entry).collect()
 }
 
-fn recurring_reasons(trials: &[Trial]) -> Vec<Untested> {
-    let counted_trials = trials.iter().filter(|trial| trial.dropped_size.is_none() && trial.excused.is_empty());
-    let mut reasons = tally(counted_trials.filter_map(|trial| reason_signature(&trial.outcome)));
-    reasons.retain(|_, runs| *runs >= MIN_RECURRING_RUNS && *runs * RECURRING_ONE_IN >= trials.len());
-    let entry = |(signature, runs): (String, usize)| {
+fn recurring_reasons(runs: &[SearchRun]) -> Vec<Untested> {
+    let counted_runs = runs.iter().filter(|run| run.failure.dropped_size.is_none() && run.excused.is_empty());
+    let mut reasons = tally(counted_runs.filter_map(|run| reason_signature(&run.outcome)));
+    reasons.retain(|_, count| *count >= MIN_RECURRING_RUNS && *count * RECURRING_ONE_IN >= runs.len());
+    let entry = |(signature, count): (String, usize)| {
         let name = format!("runs that end with: {}", draw::shorten(&signature.replace('`', ""), MAX_NAME_CHARACTERS));
-        let reason = format!("{runs} of {} runs have had no verdict for this reason; remove its cause", trials.len());
+        let reason = format!("{count} of {} runs have had no verdict for this reason; remove its cause", runs.len());
         Untested::new(UntestedKind::UndecidedRuns, name, reason)
     };
     reasons.into_iter().map(entry).collect()
 }
 
-fn unlearnt_writes(plan: &BasePlan) -> Option<Untested> {
-    let left = plan.learning.writes.saturating_sub(plan.learning.writes_tried);
+fn unlearnt_writes(api: &PlanApi) -> Option<Untested> {
+    let left = api.learning.writes.saturating_sub(api.learning.writes_tried);
     let reason =
         format!("learning has ended before {}; start a new search with a longer `--for`", counted(left, "write"));
-    (plan.learning.is_unfinished && left > 0)
+    (api.learning.is_unfinished && left > 0)
         .then(|| Untested::new(UntestedKind::OutOfTime, "the rest of the API", reason))
 }
 
 /// Those that the strategies would still draw.
 fn tests_without_turn(plan: &BasePlan, coverage: &Coverage, ledger: &TestLedger) -> Vec<TestName> {
     let pairs = pairs::open_pairs(plan, coverage).into_iter().map(|(_, pair)| pair);
-    let races = pairs.filter(|pair| !plan.learning.pairs.contains(&pair.operations)).map(|pair| pair.test());
+    let races = pairs.filter(|pair| !plan.api.learning.pairs.contains(&pair.operations)).map(|pair| pair.test());
     let faults = request_calls::planned_writes(plan, coverage).into_iter().cloned().map(TestName::Faults);
     races.chain(faults).filter(|test| ledger.end_of(test).is_none()).collect()
 }
 
 /// The time for the tests that are left follows from that for those which have ended.
-fn out_of_time_reason(left: usize, ended: usize, trials: &[Trial], jobs: usize) -> String {
-    let seconds: f64 = trials.iter().map(|trial| trial.seconds).sum();
+fn out_of_time_reason(left: usize, ended: usize, runs: &[SearchRun], jobs: usize) -> String {
+    let seconds: f64 = runs.iter().map(|run| run.seconds).sum();
     let needed = seconds * left as f64 / ended.max(1) as f64 / jobs.clamp(1, left.max(1)) as f64;
     // No run starts unless it would probably end in time.
-    let needed = Duration::from_secs((needed + seconds / trials.len() as f64).ceil() as u64);
+    let needed = Duration::from_secs((needed + seconds / runs.len() as f64).ceil() as u64);
     format!(
         "the search has ended with {} left; `--resume` will need about {}",
         counted(left, "test"),
@@ -139,11 +139,11 @@ mod tests {
 
     use super::*;
     use crate::case::Case;
+    use crate::search_run::Outcome;
     use crate::testing::{cluster, passed_run, read, services};
-    use crate::trial::Outcome;
 
-    fn open(plan: &BasePlan, trials: &[Trial], coverage: &Coverage) -> Vec<String> {
-        collect(plan, trials, coverage, 1).open().map(|entry| format!("{}: {}", entry.name, entry.reason)).collect()
+    fn open(plan: &BasePlan, runs: &[SearchRun], coverage: &Coverage) -> Vec<String> {
+        collect(plan, runs, coverage, 1).open().map(|entry| format!("{}: {}", entry.name, entry.reason)).collect()
     }
 
     #[test]
@@ -152,16 +152,16 @@ mod tests {
         for name in ["1 POST /join", "2 POST /buy"] {
             let mut pair = RequestPair::default();
             pair.operations = vec![name.into(); 2];
-            plan.api_pairs.push(pair);
+            plan.api.pairs.push(pair);
         }
         let mut coverage = Coverage::default();
-        coverage.api_ledger.add(&plan.api_pairs[0].test(), TestEnd::Passed);
-        let trials = [Trial { seconds: 4.0, ..passed_run() }];
-        let [entry] = &open(&plan, &trials, &coverage)[..] else { panic!("one pair is left") };
+        coverage.api_ledger.add(&plan.api.pairs[0].test(), TestEnd::Passed);
+        let runs = [SearchRun { seconds: 4.0, ..passed_run() }];
+        let [entry] = &open(&plan, &runs, &coverage)[..] else { panic!("one pair is left") };
         assert!(entry.starts_with("POST /buy beside POST /buy: ") && entry.contains("will need about 8"), "{entry}");
         for accepted in ["out-of-time", "POST /buy", "POST /buy beside POST /buy"] {
             plan.accepted_untested = vec![accepted.into()];
-            assert_eq!(open(&plan, &trials, &coverage), [""; 0], "{accepted}");
+            assert_eq!(open(&plan, &runs, &coverage), [""; 0], "{accepted}");
         }
     }
 
@@ -179,7 +179,7 @@ mod tests {
     #[test]
     fn a_reason_for_no_verdict_counts_once_it_keeps_recurring() {
         let count = |undecided, passed| {
-            let broken = Trial::new(Case::default(), Outcome::Undecided("no reads".into()));
+            let broken = SearchRun::new(Case::default(), Outcome::Undecided("no reads".into()));
             open(&cluster(""), &[vec![broken; undecided], vec![passed_run(); passed]].concat(), &Coverage::default())
                 .len()
         };

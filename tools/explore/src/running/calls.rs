@@ -8,9 +8,9 @@ use run::Folder;
 use runner::calls::{CallKind, CallProtocol, CallRecord, TlsContent};
 
 use crate::coverage::calls::{ALL_NODES, ANY_TURN, CLIENTS, CallImpact, CallOrigin, CallProfile, LinkCall};
-use crate::space::BasePlan;
+use crate::search_run::SearchRun;
+use crate::space::{BasePlan, PlanNodes};
 use crate::strategies::calls::CALLS;
-use crate::trial::Trial;
 
 /// A request also causes what follows its response this closely, such as a late commit or a task.
 const AFTER_RESPONSE_MS: u64 = 20;
@@ -21,20 +21,20 @@ const MIN_CLIENT_VALUES: usize = 3;
 /// One of so many gaps is ignored: a record that is too long lacks its middle.
 const GAPS_PER_OUTLIER: usize = 100;
 
-/// The calls of a trial's load. A record is large, so it is read only if it may have something new.
-pub(super) fn read(trial: &Trial, plan: &BasePlan, folder: &Folder, load_start: Time) -> Vec<CallProfile> {
+/// The calls of a run's load. A record is large, so it is read only if it may have something new.
+pub(super) fn read(run: &SearchRun, plan: &BasePlan, folder: &Folder, load_start: Time) -> Vec<CallProfile> {
     let is_between_roles = |from: &String, to: &String| {
-        plan.roles.get(from).zip(plan.roles.get(to)).is_some_and(|(caller, callee)| caller != callee)
+        plan.nodes.roles.get(from).zip(plan.nodes.roles.get(to)).is_some_and(|(caller, callee)| caller != callee)
     };
-    let has_faults = !trial.case.faults.is_empty();
-    let may_show_more = !has_faults || plan.has_tests || trial.case.strategy.kind().name == CALLS.name;
-    let has_links = trial.links.iter().any(|(from, to)| is_between_roles(from, to));
-    if !may_show_more || !(has_links || plan.workload.has_client_programs) {
+    let has_faults = !run.case.faults.is_empty();
+    let may_show_more = !has_faults || plan.load.has_tests || run.case.strategy.kind().name == CALLS.name;
+    let has_links = run.reach.links.iter().any(|(from, to)| is_between_roles(from, to));
+    if !may_show_more || !(has_links || plan.load.workload.has_client_programs) {
         return Vec::new();
     }
     let records = runner::calls::read(folder);
-    let load = millis(load_start)..millis(load_start) + trial.load_ms;
-    let requests = records.iter().filter(|record| is_client(&record.from, plan));
+    let load = millis(load_start)..millis(load_start) + run.work.load_ms;
+    let requests = records.iter().filter(|record| is_client(&record.from, &plan.nodes));
     let spans = requests.map(|it| millis(it.sent)..millis(it.replied.unwrap_or(it.sent)) + AFTER_RESPONSE_MS);
     // The probes at both ends of a run are no load.
     let has_requests = spans.clone().any(|span| load.contains(&span.start));
@@ -42,10 +42,10 @@ pub(super) fn read(trial: &Trial, plan: &BasePlan, folder: &Folder, load_start: 
     let mut all = BTreeMap::<(LinkCall, CallImpact), Occurrences<'_>>::new();
     // A library may repeat a commit by itself, while the first is still on its way.
     let is_commit_of_client =
-        |it: &CallRecord| plan.workload.has_client_programs && it.from == CLIENTS && it.kind == CallKind::Commit;
+        |it: &CallRecord| plan.load.workload.has_client_programs && it.from == CLIENTS && it.kind == CallKind::Commit;
     for record in records.iter().filter(|it| is_between_roles(&it.from, &it.to) || is_commit_of_client(it)) {
         let Some(impact) = impact(record.kind) else { continue };
-        if !is_starting(&record.from, millis(record.sent).saturating_sub(load.start), trial) {
+        if !is_starting(&record.from, millis(record.sent).saturating_sub(load.start), run) {
             let occurrences = all.entry((link_call(record), impact)).or_default();
             occurrences.times_ms.push(millis(record.sent));
             occurrences.values.insert(&record.values);
@@ -66,13 +66,13 @@ fn millis(time: Time) -> u64 {
 }
 
 /// A service in which tests run during the load is a client, unless the plan has others.
-fn is_client(node: &str, plan: &BasePlan) -> bool {
-    let has_endpoints = !plan.applications.is_empty() || !plan.load_targets.is_empty();
-    node == CLIENTS || (plan.runs_tests(node) && !has_endpoints)
+fn is_client(node: &str, nodes: &PlanNodes) -> bool {
+    let has_endpoints = !nodes.applications.is_empty() || !nodes.load_targets.is_empty();
+    node == CLIENTS || (nodes.runs_tests(node) && !has_endpoints)
 }
 
-fn is_starting(node: &String, at_ms: u64, trial: &Trial) -> bool {
-    let mut restarts = trial.case.effective_faults().filter(|fault| fault.kind.restarts && fault.nodes.contains(node));
+fn is_starting(node: &String, at_ms: u64, run: &SearchRun) -> bool {
+    let mut restarts = run.case.effective_faults().filter(|fault| fault.kind.restarts && fault.nodes.contains(node));
     restarts.any(|fault| fault.began_ms < Some(at_ms) && at_ms < fault.end_ms() + START_MS)
 }
 

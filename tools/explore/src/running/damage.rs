@@ -9,32 +9,32 @@ use virtual_backend::cost::CostPart;
 
 use crate::case::Case;
 use crate::kinds::{KILL, WIPE};
-use crate::running::TrialRunner;
-use crate::trial::{Outcome, Trial};
+use crate::running::CaseRunner;
+use crate::search_run::{Outcome, SearchRun};
 
-/// Returns the run with kills in place of the damage if that fails, or else `trial`. `None` if the search is over.
+/// Returns the run with kills in place of the damage if that fails, or else `run`. `None` if the search is over.
 pub(super) fn test_excuse(
-    runner: &TrialRunner<'_>,
-    mut trial: Trial,
-    run: &dyn Fn(Case) -> Result<Option<Trial>, RunError>,
-) -> Result<Option<Trial>, RunError> {
-    let undamaged = without_damage(&trial.case);
-    if undamaged == trial.case || trial.symptoms().next().is_some() {
-        return Ok(Some(trial));
+    runner: &CaseRunner<'_>,
+    mut run: SearchRun,
+    run_case: &dyn Fn(Case) -> Result<Option<SearchRun>, RunError>,
+) -> Result<Option<SearchRun>, RunError> {
+    let undamaged = without_damage(&run.case);
+    if undamaged == run.case || run.symptoms().next().is_some() {
+        return Ok(Some(run));
     }
-    let stops = stops(runner, &trial);
+    let stops = stops(runner, &run);
     if stops.iter().all(|stop| lock(&runner.excused_stops).contains(stop)) {
-        return Ok(Some(trial));
+        return Ok(Some(run));
     }
-    let Some(mut other) = run(undamaged)? else { return Ok(None) };
+    let Some(mut other) = run_case(undamaged)? else { return Ok(None) };
     if other.symptoms().next().is_some() {
-        std::mem::swap(&mut trial, &mut other);
+        std::mem::swap(&mut run, &mut other);
     } else if other.outcome == Outcome::Passed {
         lock(&runner.excused_stops).extend(stops);
     }
     runner.remove_run(&mut other);
-    trial.add_seconds(CostPart::End, other.seconds);
-    Ok(Some(trial))
+    run.add_seconds(CostPart::End, other.seconds);
+    Ok(Some(run))
 }
 
 fn without_damage(case: &Case) -> Case {
@@ -47,8 +47,8 @@ fn without_damage(case: &Case) -> Case {
 }
 
 /// Stops are told apart by their exits and the lines that they quote.
-fn stops(runner: &TrialRunner<'_>, trial: &Trial) -> Vec<String> {
-    let results: RunResults = runner.folder(trial).and_then(|it| it.read_json("results.json")).unwrap_or_default();
+fn stops(runner: &CaseRunner<'_>, run: &SearchRun) -> Vec<String> {
+    let results: RunResults = runner.folder(run).and_then(|it| it.read_json("results.json")).unwrap_or_default();
     let describe = |stop: &Finding| {
         let lines = String::from_iter(stop.evidence.iter().map(|line| without_numbers(&line.text)));
         lines + stop.field("exit").unwrap_or_default()

@@ -11,9 +11,9 @@ use virtual_backend::cost::CostPart;
 
 use crate::case::Case;
 use crate::coverage::rates::CHEAP_RUN_CALLS;
-use crate::running::TrialRunner;
+use crate::running::CaseRunner;
+use crate::search_run::{Outcome, SearchRun};
 use crate::space::BasePlan;
-use crate::trial::{Outcome, Trial};
 
 /// The length of a short load. The runs with faults show what comes later.
 const LOAD_MS: u64 = 3_000;
@@ -43,59 +43,61 @@ pub(crate) enum SavedStartUse {
 }
 
 /// `None` if the user has stopped the search.
-pub(crate) fn run(runner: &TrialRunner<'_>, seed: u64) -> Result<Option<Trial>, RunError> {
+pub(crate) fn run(runner: &CaseRunner<'_>, seed: u64) -> Result<Option<SearchRun>, RunError> {
     let plan = runner.plan;
     let mut failure_from_saved = None;
-    let mut kept: Option<Trial> = None;
+    let mut kept: Option<SearchRun> = None;
     let attempts = attempts(plan, seed);
     let light = light_case(plan, &attempts[0]);
     for case in light.clone().into_iter().chain(attempts) {
         let is_light = light.as_ref() == Some(&case);
-        let Some(mut trial) = runner.run(case, 0, &|| false)? else { return Ok(None) };
-        trial.is_light = is_light;
-        if trial.case.uses_saved_start {
-            failure_from_saved = Some(trial.outcome.clone()).filter(|outcome| *outcome != Outcome::Passed);
+        let Some(mut run) = runner.run(case, 0, &|| false)? else { return Ok(None) };
+        run.work.is_light = is_light;
+        if run.case.uses_saved_start {
+            failure_from_saved = Some(run.outcome.clone()).filter(|outcome| *outcome != Outcome::Passed);
         }
-        let is_final = is_final(&trial, plan);
+        let is_final = is_final(&run, plan);
         if let Some(mut other) = kept.take() {
             // The shortcuts are not to blame.
-            if !is_final && other.case.takes_shortcuts && !trial.case.takes_shortcuts {
-                std::mem::swap(&mut trial, &mut other);
+            if !is_final && other.case.takes_shortcuts && !run.case.takes_shortcuts {
+                std::mem::swap(&mut run, &mut other);
             }
-            trial.add_seconds(CostPart::Preparation, other.seconds);
+            run.add_seconds(CostPart::Preparation, other.seconds);
             runner.remove_run(&mut other);
         }
-        kept = Some(trial);
+        kept = Some(run);
         if is_final {
             break;
         }
     }
-    let Some(mut trial) = kept else { return Ok(None) };
-    trial.saved_start = Some(match (plan.saved_start_obstacle, failure_from_saved) {
-        _ if !plan.is_traced => SavedStartUse::None,
+    let Some(mut run) = kept else { return Ok(None) };
+    run.saved_start = Some(match (plan.testbed.saved_start_obstacle, failure_from_saved) {
+        _ if !plan.testbed.is_traced => SavedStartUse::None,
         (Some(obstacle), _) => SavedStartUse::Impossible(obstacle.into()),
-        (_, Some(failure)) if failure != trial.outcome => SavedStartUse::from_failure(&failure),
-        _ if plan.has_containers || plan.has_preload => SavedStartUse::All,
-        _ if trial.outcome != Outcome::Passed => SavedStartUse::None,
-        _ if trial.cost.calls_before_load < MIN_BOOT_CALLS => SavedStartUse::None,
+        (_, Some(failure)) if failure != run.outcome => SavedStartUse::from_failure(&failure),
+        _ if plan.testbed.has_containers || plan.load.has_preload => SavedStartUse::All,
+        _ if run.outcome != Outcome::Passed => SavedStartUse::None,
+        _ if run.work.cost.calls_before_load < MIN_BOOT_CALLS => SavedStartUse::None,
         _ if plan.varies_first_start() => SavedStartUse::Impossible("`explore.settings` varies the system".into()),
         _ => SavedStartUse::Untested,
     });
-    Ok(Some(trial))
+    Ok(Some(run))
 }
 
 /// The cheapest case, and then each with one saving less.
 fn attempts(plan: &BasePlan, seed: u64) -> Vec<Case> {
-    let records_functions =
-        plan.records_functions() && !plan.has_recording && (plan.applications.is_empty() || plan.is_for_command);
+    let records_functions = plan.records_functions()
+        && !plan.api.has_recording
+        && (plan.nodes.applications.is_empty() || plan.testbed.is_for_command);
     let plain = Case { seed, records_functions, ..Case::default() };
-    let mut case = Case { takes_shortcuts: plan.may_take_shortcuts, ..plain.clone() };
-    let mut cases = Vec::from_iter(plan.has_tests.then_some(plain));
+    let mut case = Case { takes_shortcuts: plan.testbed.may_take_shortcuts, ..plain.clone() };
+    let mut cases = Vec::from_iter(plan.load.has_tests.then_some(plain));
     cases.push(case.clone());
-    case.uses_saved_start =
-        plan.is_traced && (plan.has_containers || plan.has_preload) && plan.saved_start_obstacle.is_none();
+    case.uses_saved_start = plan.testbed.is_traced
+        && (plan.testbed.has_containers || plan.load.has_preload)
+        && plan.testbed.saved_start_obstacle.is_none();
     cases.push(case.clone());
-    if !plan.applications.is_empty() && !plan.has_recording {
+    if !plan.nodes.applications.is_empty() && !plan.api.has_recording {
         cases.extend(with_short_load(plan, &case));
     }
     cases.dedup();
@@ -107,53 +109,54 @@ fn attempts(plan: &BasePlan, seed: u64) -> Vec<Case> {
 fn with_short_load(plan: &BasePlan, case: &Case) -> Option<Case> {
     let mut case = case.clone();
     case.set_load_ms(LOAD_MS);
-    let may_be_short = case.takes_shortcuts && plan.has_steady_load && plan.load_ms > LOAD_MS;
+    let may_be_short = case.takes_shortcuts && plan.load.is_steady && plan.times.load_ms > LOAD_MS;
     (may_be_short && plan.render(&case).is_ok()).then_some(case)
 }
 
 /// The case with a short load at the lowest rate, if the whole load may be expensive.
 fn light_case(plan: &BasePlan, case: &Case) -> Option<Case> {
-    let has_many_operations = plan.lower_rates.len() >= 2;
-    let is_long = plan.node_count > 1 && plan.load_ms > LONG_LOAD_MS;
-    if plan.has_api || !plan.applications.is_empty() || !(has_many_operations || is_long) {
+    let has_many_operations = plan.load.lower_rates.len() >= 2;
+    let is_long = plan.nodes.count > 1 && plan.times.load_ms > LONG_LOAD_MS;
+    if plan.api.is_tested || !plan.nodes.applications.is_empty() || !(has_many_operations || is_long) {
         return None;
     }
     let mut case = case.clone();
-    if plan.ranges.iter().all(|(setting, _)| setting != plan.rate_setting) {
-        case.settings.extend(plan.lower_rates.last().map(|rate| (plan.rate_setting.to_string(), rate.clone())));
+    if plan.ranges.iter().all(|(setting, _)| setting != plan.load.rate_setting) {
+        case.settings
+            .extend(plan.load.lower_rates.last().map(|rate| (plan.load.rate_setting.to_string(), rate.clone())));
     }
     with_short_load(plan, &case)
 }
 
 /// Whether no further attempt is needed. The whole load shows more, so it follows a light one if it is cheap.
-fn is_final(trial: &Trial, plan: &BasePlan) -> bool {
-    if trial.outcome != Outcome::Passed {
-        return !trial.case.uses_saved_start && stands(trial);
+fn is_final(run: &SearchRun, plan: &BasePlan) -> bool {
+    if run.outcome != Outcome::Passed {
+        return !run.case.uses_saved_start && stands(run);
     }
-    let (_, calls) = trial.work_at_full_rate(plan);
-    let cheap_calls = if plan.node_count > 1 { CHEAP_RUN_CALLS } else { CHEAP_CALLS_OF_ONE_NODE };
-    !trial.is_light || calls >= cheap_calls
+    let (_, calls) = run.work_at_full_rate(plan);
+    let cheap_calls = if plan.nodes.count > 1 { CHEAP_RUN_CALLS } else { CHEAP_CALLS_OF_ONE_NODE };
+    !run.work.is_light || calls >= cheap_calls
 }
 
 /// Whether neither a shorter load nor a shortcut can explain how it ended.
-fn stands(trial: &Trial) -> bool {
+fn stands(run: &SearchRun) -> bool {
     let is_certain =
         |finding: &Finding| matches!(finding.kind.category(), FindingCategory::Crash | FindingCategory::Data);
-    let has_not_started = matches!(trial.outcome, Outcome::Error(_));
-    has_not_started || trial.findings.iter().any(is_certain)
+    let has_not_started = matches!(run.outcome, Outcome::Error(_));
+    has_not_started || run.failure.findings.iter().any(is_certain)
 }
 
 /// Compares a short run from saved disks with the first run. `None` if the search is over.
 pub(crate) fn try_saved_start(
-    runner: &TrialRunner<'_>,
-    first: &Trial,
+    runner: &CaseRunner<'_>,
+    first: &SearchRun,
     job: &SeedJob<'_>,
 ) -> Result<Option<SavedStartUse>, RunError> {
     let case = Case { uses_saved_start: true, records_functions: false, ..first.case.clone() };
     let case = with_short_load(runner.plan, &case).unwrap_or(case);
     let Some(mut restored) = runner.run(case, job.worker, &|| job.is_obsolete())? else { return Ok(None) };
     runner.remove_run(&mut restored);
-    let share = restored.cost.calls_before_load as f64 / first.cost.calls_before_load as f64;
+    let share = restored.work.cost.calls_before_load as f64 / first.work.cost.calls_before_load as f64;
     Ok(Some(match &restored.outcome {
         Outcome::Passed if share <= MAX_RESTART_SHARE => SavedStartUse::Most,
         Outcome::Passed => SavedStartUse::None,
@@ -198,10 +201,14 @@ mod tests {
     #[test]
     fn the_whole_load_follows_a_light_run_only_if_it_is_cheap_or_needed_for_a_verdict() {
         let mut plan = cluster("");
-        plan.lower_rates = vec!["2/s".into()];
+        plan.load.lower_rates = vec!["2/s".into()];
         let case = light_case(&plan, &attempts(&plan, 1)[0]).unwrap();
         assert_eq!(Vec::from_iter(case.settings.values()), ["2/s", "3000ms"]);
-        let run = |calls, outcome| Trial { is_light: true, calls, ..Trial::new(case.clone(), outcome) };
+        let run = |calls, outcome| {
+            let mut light = SearchRun { calls, ..SearchRun::new(case.clone(), outcome) };
+            light.work.is_light = true;
+            light
+        };
         assert!(is_final(&run(2_000, Outcome::Passed), &plan));
         assert!(!is_final(&run(1_000, Outcome::Passed), &plan));
         assert!(!is_final(&run(2_000, Outcome::Undecided("no reads".into())), &plan));

@@ -11,9 +11,9 @@ use run::RunError;
 use run_index::IndexedSearch;
 
 use crate::case::Case;
-use crate::running::{TrialRunner, diagnosis};
+use crate::running::{CaseRunner, diagnosis};
+use crate::search_run::{Outcome, SearchRun};
 use crate::space::BasePlan;
-use crate::trial::{Outcome, Trial};
 
 /// The load is not what this run is for.
 const LOAD_MS: u64 = 1;
@@ -24,7 +24,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// Leaves the API file and the record of that run in the folder of the search, unless it has them.
 /// A saved failure brings its API file, and needs no such run. `watch` is called several times a second.
 pub(crate) fn learn(
-    runner: &TrialRunner<'_>,
+    runner: &CaseRunner<'_>,
     folder: &Path,
     seed: u64,
     watch: &mut dyn FnMut(),
@@ -34,67 +34,67 @@ pub(crate) fn learn(
     if file.exists() && !must_learn_again(runner.plan, folder, &earlier) {
         return Ok(());
     }
-    if let Some(text) = &runner.plan.known_api {
+    if let Some(text) = &runner.plan.api.known_file {
         return Ok(plan::secret::write_file(&file, text)?);
     }
-    let trial = base::thread::scope(|scope| {
-        let run = scope.spawn(|| run_case(runner, learning_case(runner.plan, seed)));
-        while !run.is_finished() {
+    let run = base::thread::scope(|scope| {
+        let thread = scope.spawn(|| run_case(runner, learning_case(runner.plan, seed)));
+        while !thread.is_finished() {
             watch();
             std::thread::sleep(PROGRESS_INTERVAL);
         }
-        run.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })?;
-    store_record(runner, &trial, folder)?;
-    let run = runner.runs.join(trial.run.clone().unwrap_or_default());
-    let record = stored_record(&run);
+    store_record(runner, &run, folder)?;
+    let run_folder = runner.runs.join(run.folder_name.clone().unwrap_or_default());
+    let record = stored_record(&run_folder);
     if !record.has_working_resources() {
-        return Err(why_not_learnt(runner, &trial, &run, folder));
+        return Err(why_not_learnt(runner, &run, &run_folder, folder));
     }
     if !file.exists() || record.has_learnt_as_much_as(&earlier) {
-        fs::copy(run.join(ApiRecord::API_FILE), file)?;
+        fs::copy(run_folder.join(ApiRecord::API_FILE), file)?;
     }
     Ok(())
 }
 
-/// Whether the search was interrupted while it learnt. Once it has trials, they depend on its API file.
+/// Whether the search was interrupted while it learnt. Once it has runs, they depend on its API file.
 fn must_learn_again(plan: &BasePlan, folder: &Path, record: &ApiRecord) -> bool {
-    let has_trials = fs::metadata(folder.join(IndexedSearch::TRIALS_FILE)).is_ok_and(|file| file.len() > 0);
+    let has_runs = fs::metadata(folder.join(IndexedSearch::TRIALS_FILE)).is_ok_and(|file| file.len() > 0);
     let lacks_restart = plan.tries_restart() && record.restart.is_none();
-    !has_trials && (record.learning.is_unfinished || lacks_restart)
+    !has_runs && (record.learning.is_unfinished || lacks_restart)
 }
 
-fn store_record(runner: &TrialRunner<'_>, trial: &Trial, folder: &Path) -> std::io::Result<()> {
+fn store_record(runner: &CaseRunner<'_>, run: &SearchRun, folder: &Path) -> std::io::Result<()> {
     let mut record = lock(&runner.api_record);
     // One of its pairs may have caused a crash, so the search must not take them for tested.
-    if trial.symptoms().count() > trial.api_findings.len() {
+    if run.symptoms().count() > run.api.findings.len() {
         record.learning.pairs.clear();
     }
     plan::secret::write_file(&folder.join(ApiRecord::FILE), serde_json::to_string(&*record)?)
 }
 
-fn why_not_learnt(runner: &TrialRunner<'_>, trial: &Trial, run: &Path, folder: &Path) -> RunError {
+fn why_not_learnt(runner: &CaseRunner<'_>, run: &SearchRun, run_folder: &Path, folder: &Path) -> RunError {
     // The run's notes would then only distract.
-    let has_started = run.join(ApiRecord::FILE).exists();
-    match &trial.outcome {
+    let has_started = run_folder.join(ApiRecord::FILE).exists();
+    match &run.outcome {
         _ if runner.stop.is_set() => RunError::Interrupted { folder: folder.display().to_string() },
-        Outcome::Error(why) if has_started && runner.plan.has_recording => RunError::Unavailable(why.clone()),
+        Outcome::Error(why) if has_started && runner.plan.api.has_recording => RunError::Unavailable(why.clone()),
         Outcome::Error(why) if has_started => RunError::Unavailable(format!("the API was not learnt: {why}")),
-        _ => diagnosis::start_error(runner, trial),
+        _ => diagnosis::start_error(runner, run),
     }
 }
 
 /// Not every system starts from saved disks.
-fn run_case(runner: &TrialRunner<'_>, case: Case) -> Result<Trial, RunError> {
-    let mut trial = runner.run_unread(case.clone(), 0, &|| false)?;
+fn run_case(runner: &CaseRunner<'_>, case: Case) -> Result<SearchRun, RunError> {
+    let mut run = runner.run_unread(case.clone(), 0, &|| false)?;
     let has_started = lock(&runner.api_record).has_recording;
     if case.uses_saved_start && !has_started && !runner.stop.is_set() {
-        trial = runner.run_unread(Case { uses_saved_start: false, ..case }, 0, &|| false)?;
+        run = runner.run_unread(Case { uses_saved_start: false, ..case }, 0, &|| false)?;
     }
     if !runner.stop.is_set() {
-        runner.read_outcome(&mut trial);
+        runner.read_outcome(&mut run);
     }
-    Ok(trial)
+    Ok(run)
 }
 
 fn learning_case(plan: &BasePlan, seed: u64) -> Case {
@@ -102,12 +102,14 @@ fn learning_case(plan: &BasePlan, seed: u64) -> Case {
     case.settings.insert("api.learn".into(), "true".into());
     case.set_recover_ms(0);
     case.settings.insert("api.early_pairs".into(), "true".into());
-    if !plan.has_recording {
-        case.settings.extend(plan.is_traced.then(|| ("virtual.threads".into(), "drawn".into())));
+    if !plan.api.has_recording {
+        case.settings.extend(plan.testbed.is_traced.then(|| ("virtual.threads".into(), "drawn".into())));
     }
     // The first start of an application may run all its migrations.
-    case.uses_saved_start =
-        plan.has_recording && plan.has_containers && plan.saved_start_obstacle.is_none() && !plan.may_fill_redis;
+    case.uses_saved_start = plan.api.has_recording
+        && plan.testbed.has_containers
+        && plan.testbed.saved_start_obstacle.is_none()
+        && !plan.testbed.may_fill_redis;
     if plan.tries_restart() {
         case.set_load_ms(MAX_LOAD_MS);
         case.settings.insert("api.restarts".into(), plan::toml_text::list(plan.nodes_to_restart()));

@@ -8,7 +8,7 @@
 //! - `recovery_objective`: whether it has recovered as quickly as the plan demands.
 //! - `diagnosis`: why a run without faults does not pass, and whether any other can.
 //! - `learning`: the run that learns an API, before all others.
-//! - `first_run`: the trial without faults, which also shows how later ones can save work.
+//! - `first_run`: the run without faults, which also shows how later ones can save work.
 //! - `damage`: tests whether a damaged node would have stopped anyway.
 //! - `value_size`: withdraws the failures that an unsupported value size explains.
 
@@ -42,8 +42,8 @@ use virtual_backend::cost::CostPart;
 use crate::case::{Case, LENGTHS};
 use crate::running::results::read_run;
 use crate::running::spark::SparkExecutors;
+use crate::search_run::{Outcome, SearchRun};
 use crate::space::BasePlan;
-use crate::trial::{Outcome, Trial};
 
 /// A run may take this many times as long as the first, and at least [`MIN_TIME_BUDGET`].
 const TIME_BUDGET_FACTOR: f64 = 30.0;
@@ -79,7 +79,7 @@ impl RunStatus {
     }
 }
 
-pub(crate) struct TrialRunner<'a> {
+pub(crate) struct CaseRunner<'a> {
     pub plan: &'a BasePlan,
     /// Where the run folders go.
     pub runs: PathBuf,
@@ -102,19 +102,19 @@ pub(crate) struct TrialRunner<'a> {
     pub excused_stops: Mutex<BTreeSet<String>>,
 }
 
-impl TrialRunner<'_> {
+impl CaseRunner<'_> {
     /// The system calls without progress that make a livelock.
     pub(crate) fn call_budget(&self) -> Option<u64> {
         let (_, calls) = self.first_run.get().filter(|(_, calls)| *calls > 0)?;
-        Some(MIN_CALL_BUDGET.max(calls * self.plan.budget_factor))
+        Some(MIN_CALL_BUDGET.max(calls * self.plan.times.budget_factor))
     }
 
     fn time_budget(&self, case: &Case) -> Duration {
         // The first run of a recording has no trials.
-        if self.plan.has_recording {
+        if self.plan.api.has_recording {
             return self.timeout;
         }
-        let rounds = (case.load_ms().unwrap_or(0) / self.plan.load_ms.max(1)).max(1) as f64;
+        let rounds = (case.load_ms().unwrap_or(0) / self.plan.times.load_ms.max(1)).max(1) as f64;
         let rounds = rounds + ROUNDS_PER_MOVE * case.sequence.len() as f64;
         let relative = |(seconds, _): &(f64, u64)| {
             MIN_TIME_BUDGET.max(Duration::from_secs_f64(seconds * (TIME_BUDGET_FACTOR + rounds)))
@@ -129,7 +129,7 @@ impl TrialRunner<'_> {
         budget: Duration,
         is_cancelled: &dyn Fn() -> bool,
     ) -> Result<RunExit, RunError> {
-        if self.plan.is_traced {
+        if self.plan.testbed.is_traced {
             run::search::pin_to_core(self.cores[worker]);
         }
         let file = self.runs.join(format!("worker-{worker}.toml"));
@@ -156,18 +156,18 @@ impl TrialRunner<'_> {
         case: Case,
         worker: usize,
         is_obsolete: &dyn Fn() -> bool,
-    ) -> Result<Option<Trial>, RunError> {
-        let mut trial = self.run_unread(case, worker, is_obsolete)?;
+    ) -> Result<Option<SearchRun>, RunError> {
+        let mut run = self.run_unread(case, worker, is_obsolete)?;
         if self.stop.is_set() || is_obsolete() {
-            self.remove_run(&mut trial);
+            self.remove_run(&mut run);
             return Ok(None);
         }
-        self.read_outcome(&mut trial);
-        Ok(Some(trial))
+        self.read_outcome(&mut run);
+        Ok(Some(run))
     }
 
     /// Also keeps the folder of an interrupted run. The outcome is an error until it is read.
-    fn run_unread(&self, case: Case, worker: usize, is_obsolete: &dyn Fn() -> bool) -> Result<Trial, RunError> {
+    fn run_unread(&self, case: Case, worker: usize, is_obsolete: &dyn Fn() -> bool) -> Result<SearchRun, RunError> {
         let (plan, budget) = (self.plan.render(&case)?, self.time_budget(&case));
         let RunExit { folder, error, seconds } = match &self.spark {
             Some(spark) => spark.run(&plan, budget, &|| self.stop.is_set() || is_obsolete())?,
@@ -180,18 +180,18 @@ impl TrialRunner<'_> {
             false if error.is_empty() => "it was killed".into(),
             false => error,
         };
-        let run = folder.as_ref().map(Folder::id);
-        let mut trial = Trial { seconds, run, ..Trial::new(case, Outcome::Error(error)) };
-        trial.case.faults.iter_mut().for_each(|fault| fault.began_ms = None);
-        trial.case.missed_recovery_ms = None;
+        let folder_name = folder.as_ref().map(Folder::id);
+        let mut run = SearchRun { seconds, folder_name, ..SearchRun::new(case, Outcome::Error(error)) };
+        run.case.faults.iter_mut().for_each(|fault| fault.began_ms = None);
+        run.case.missed_recovery_ms = None;
         if let Some(record) = folder.as_ref().and_then(|folder| folder.read_json::<ApiRecord>(ApiRecord::FILE)) {
             base::thread::lock(&self.api_record).merge(&record);
-            trial.api_findings = record.findings;
-            trial.api_hits = record.hits;
-            trial.api_suspects = record.suspects;
-            trial.has_cleared_suspect = record.has_cleared_suspect;
+            run.api.findings = record.findings;
+            run.api.hits = record.hits;
+            run.api.suspects = record.suspects;
+            run.api.has_cleared_suspect = record.has_cleared_suspect;
         }
-        Ok(trial)
+        Ok(run)
     }
 
     /// Adds the tests that the current runs have ended so far to the record.
@@ -202,14 +202,14 @@ impl TrialRunner<'_> {
         }
     }
 
-    fn read_outcome(&self, trial: &mut Trial) {
-        if let Some(folder) = self.folder(trial) {
-            read_run(trial, self.plan, &folder);
+    fn read_outcome(&self, run: &mut SearchRun) {
+        if let Some(folder) = self.folder(run) {
+            read_run(run, self.plan, &folder);
         }
     }
 
-    fn folder(&self, trial: &Trial) -> Option<Folder> {
-        Folder::open(&self.runs.join(trial.run.as_ref()?)).ok()
+    fn folder(&self, run: &SearchRun) -> Option<Folder> {
+        Folder::open(&self.runs.join(run.folder_name.as_ref()?)).ok()
     }
 
     /// As [`run`](Self::run). Drawn latencies and sizes alone can make operations time out, so a
@@ -219,35 +219,35 @@ impl TrialRunner<'_> {
         case: Case,
         worker: usize,
         is_obsolete: &dyn Fn() -> bool,
-    ) -> Result<Option<Trial>, RunError> {
-        let run = |case| self.run(case, worker, is_obsolete);
-        let Some(trial) = run(case)? else { return Ok(None) };
-        let Some(trial) = damage::test_excuse(self, trial, &run)? else { return Ok(None) };
-        let Some(mut trial) = value_size::drop_if_unsupported(self, trial, &run)? else { return Ok(None) };
-        if !trial.has_stopped_serving() || trial.case.settings.keys().all(|key| LENGTHS.contains(&key.as_str())) {
-            return Ok(Some(trial));
+    ) -> Result<Option<SearchRun>, RunError> {
+        let run_case = |case| self.run(case, worker, is_obsolete);
+        let Some(run) = run_case(case)? else { return Ok(None) };
+        let Some(run) = damage::test_excuse(self, run, &run_case)? else { return Ok(None) };
+        let Some(mut run) = value_size::drop_if_unsupported(self, run, &run_case)? else { return Ok(None) };
+        if !run.has_stopped_serving() || run.case.settings.keys().all(|key| LENGTHS.contains(&key.as_str())) {
+            return Ok(Some(run));
         }
         let mut works_without_faults = false;
-        if trial.case.effective_faults().next().is_some() {
-            let mut control = Case { records_functions: false, ..trial.case.without_faults() };
-            if control.takes_shortcuts && self.plan.has_steady_load {
+        if run.case.effective_faults().next().is_some() {
+            let mut control = Case { records_functions: false, ..run.case.without_faults() };
+            if control.takes_shortcuts && self.plan.load.is_steady {
                 // Moves have skipped most of their load.
-                let load_ms = if trial.case.has_moves() { self.plan.load_ms } else { trial.load_ms };
+                let load_ms = if run.case.has_moves() { self.plan.times.load_ms } else { run.work.load_ms };
                 control.set_load_ms(load_ms.max(1).next_multiple_of(1000));
             }
-            let Some(mut control) = run(control)? else { return Ok(None) };
+            let Some(mut control) = run_case(control)? else { return Ok(None) };
             self.remove_run(&mut control);
-            trial.add_seconds(CostPart::End, control.seconds);
+            run.add_seconds(CostPart::End, control.seconds);
             works_without_faults =
                 matches!(control.outcome, Outcome::Passed | Outcome::Failed(_)) && !control.has_stopped_serving();
         }
         if !works_without_faults {
             let reason = "with the drawn settings the system stops working even without faults";
-            trial.withdraw(FindingKind::NoRecovery, reason);
-            trial.withdraw(FindingKind::ReplicasDiffer, reason);
-            trial.withdraw(FindingKind::ReplicaLags, reason);
+            run.withdraw(FindingKind::NoRecovery, reason);
+            run.withdraw(FindingKind::ReplicasDiffer, reason);
+            run.withdraw(FindingKind::ReplicaLags, reason);
         }
-        Ok(Some(trial))
+        Ok(Some(run))
     }
 
     /// Repeats a case up to a second of its run, and reads the folder of that.
@@ -263,9 +263,9 @@ impl TrialRunner<'_> {
         if self.stop.is_set() { None } else { result }
     }
 
-    pub(crate) fn remove_run(&self, trial: &mut Trial) {
-        if let Some(run) = trial.run.take() {
-            let _ = fs::remove_dir_all(self.runs.join(run));
+    pub(crate) fn remove_run(&self, run: &mut SearchRun) {
+        if let Some(name) = run.folder_name.take() {
+            let _ = fs::remove_dir_all(self.runs.join(name));
         }
     }
 }

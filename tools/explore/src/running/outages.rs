@@ -11,8 +11,8 @@ use report::{Fault, Leader, RunResults};
 use run::Folder;
 
 use crate::coverage::failovers::{Outage, Takeover};
+use crate::search_run::SearchRun;
 use crate::space::BasePlan;
-use crate::trial::Trial;
 
 /// If writes to the other nodes stop for longer, they have depended on the node that was hit.
 const MIN_STALL_SECONDS: f64 = 0.5;
@@ -21,25 +21,25 @@ const MIN_REPEATED_WRITES: usize = 6;
 /// For so long after its heal, a deposed leader may still be the last one that the probe has seen.
 const PROBE_LAG_SECONDS: f64 = 3.0;
 
-/// Gives a trial its failovers and outages.
-pub(super) fn read(trial: &mut Trial, plan: &BasePlan, results: &RunResults, folder: &Folder) {
+/// Gives a run its failovers and outages.
+pub(super) fn read(run: &mut SearchRun, plan: &BasePlan, results: &RunResults, folder: &Folder) {
     let faults = Vec::from_iter(results.faults.iter().filter(|fault| fault.proven && !fault.nodes.is_empty()));
-    if faults.is_empty() || plan.node_count < 2 {
+    if faults.is_empty() || plan.nodes.count < 2 {
         return;
     }
     let history = History::open(folder.path()).unwrap_or_default();
     let requests = history.iter().filter_map(|operation| SentRequest::from_operation(&operation, plan)).collect();
-    let run = ObservedRun { faults, leaders: &results.leaders, requests };
-    for fault in &run.faults {
-        let drawn = (fault.id as usize).checked_sub(1).and_then(|index| trial.case.faults.get(index));
-        if let Some(drawn) = drawn.filter(|drawn| drawn.is_outage() && run.is_alone(fault)) {
-            let catch_up_ms = run.catch_up_ms(fault);
-            trial.outages.push(Outage { kind: drawn.kind, takeover: run.takeover(fault), catch_up_ms });
+    let observed = ObservedRun { faults, leaders: &results.leaders, requests };
+    for fault in &observed.faults {
+        let drawn = (fault.id as usize).checked_sub(1).and_then(|index| run.case.faults.get(index));
+        if let Some(drawn) = drawn.filter(|drawn| drawn.is_outage() && observed.is_alone(fault)) {
+            let catch_up_ms = observed.catch_up_ms(fault);
+            run.effects.outages.push(Outage { kind: drawn.kind, takeover: observed.takeover(fault), catch_up_ms });
         }
     }
-    let changes = results.leaders.windows(2).filter(|pair| run.is_failover(&pair[0], &pair[1]));
-    let takeovers = trial.outages.iter().filter(|outage| outage.has_failover());
-    trial.failovers = changes.count().max(takeovers.count());
+    let changes = results.leaders.windows(2).filter(|pair| observed.is_failover(&pair[0], &pair[1]));
+    let takeovers = run.effects.outages.iter().filter(|outage| outage.has_failover());
+    run.effects.failovers = changes.count().max(takeovers.count());
 }
 
 /// All its times are seconds of the run.
@@ -60,7 +60,7 @@ struct SentRequest<'a> {
 impl<'a> SentRequest<'a> {
     fn from_operation(operation: &Operation, plan: &'a BasePlan) -> Option<SentRequest<'a>> {
         Some(SentRequest {
-            node: plan.node_names.get(operation.node.index())?,
+            node: plan.nodes.names.get(operation.node.index())?,
             key: operation.request.key,
             is_write: operation.request.function.is_mutation(),
             sent: operation.sent.seconds(),

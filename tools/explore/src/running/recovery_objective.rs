@@ -1,4 +1,4 @@
-//! Fails a trial that has missed the plan's `objectives.recovery`.
+//! Fails a run that has missed the plan's `objectives.recovery`.
 //!
 //! A plain run counts from the start of a fault. A search draws how long faults last, so it counts from the heal.
 //! Its saved plan gets the limit plus the length of that fault, and so fails for the same reason.
@@ -12,8 +12,8 @@ use run::record::RunRecord;
 
 use crate::case::Case;
 use crate::running::symptoms;
+use crate::search_run::{Outcome, SearchRun};
 use crate::space::BasePlan;
-use crate::trial::{Outcome, Trial};
 
 /// A recovery shows only once the service has been good for so long.
 const HOLD_SECONDS: f64 = 2.0;
@@ -25,17 +25,17 @@ struct MeasuredRecovery {
     seconds: f64,
 }
 
-/// Changes only a trial that has passed.
-pub(super) fn check(trial: &mut Trial, plan: &BasePlan, results: &RunResults, record: &RunRecord) {
-    let Some(limit) = plan.recovery_objective else { return };
-    if trial.outcome != Outcome::Passed || trial.case.has_moves() || plan.has_recording {
+/// Changes only a run that has passed.
+pub(super) fn check(run: &mut SearchRun, plan: &BasePlan, results: &RunResults, record: &RunRecord) {
+    let Some(limit) = plan.times.recovery_objective else { return };
+    if run.outcome != Outcome::Passed || run.case.has_moves() || plan.api.has_recording {
         return;
     }
     let load_end = Time(record.load_start_ns.unwrap_or(0) + record.load_length_ns).seconds();
-    let mut all = Vec::from_iter(after_overload(results, &trial.case, load_end));
+    let mut all = Vec::from_iter(after_overload(results, &run.case, load_end));
     // Under a load that overloads on purpose, no heal brings a recovery.
-    if plan.has_steady_load {
-        all.extend(after_faults(results, &trial.case, load_end));
+    if plan.load.is_steady {
+        all.extend(after_faults(results, &run.case, load_end));
     }
     all.retain(|recovery| recovery.seconds > limit.as_secs_f64());
     let Some(missed) = all.into_iter().max_by(|a, b| a.cause_seconds.total_cmp(&b.cause_seconds)) else { return };
@@ -44,11 +44,11 @@ pub(super) fn check(trial: &mut Trial, plan: &BasePlan, results: &RunResults, re
         .with("objective", "recovery time")
         .with("measured", format!("{measured} after its cause was gone"))
         .with("target", format!("at most {}", show_duration(limit)));
-    trial.case.missed_recovery_ms = Some(limit.as_millis() as u64 + (missed.cause_seconds * 1e3) as u64);
-    trial.evidence = vec![finding.title()];
-    trial.signatures = vec![finding.signature()];
-    trial.findings = vec![finding];
-    trial.outcome = Outcome::Failed(symptoms::texts(&trial.signatures));
+    run.case.missed_recovery_ms = Some(limit.as_millis() as u64 + (missed.cause_seconds * 1e3) as u64);
+    run.failure.evidence = vec![finding.title()];
+    run.failure.signatures = vec![finding.signature()];
+    run.failure.findings = vec![finding];
+    run.outcome = Outcome::Failed(symptoms::texts(&run.failure.signatures));
 }
 
 fn after_faults(results: &RunResults, case: &Case, load_end: f64) -> impl Iterator<Item = MeasuredRecovery> {
@@ -90,14 +90,14 @@ mod tests {
     use crate::testing::{cluster, passed_run};
 
     /// After a fault from second 1 to 9.
-    fn checked(plan: &str, recovered_at: f64) -> Trial {
+    fn checked(plan: &str, recovered_at: f64) -> SearchRun {
         let seconds = Some(recovered_at - 1.0);
         let recovery = Recovery { state: RecoveryState::Recovered, start: 1.0, seconds, ..Default::default() };
         let mut results = RunResults::default();
         results.faults.push(Fault { start: 1.0, end: 9.0, recovery: Some(recovery), ..Default::default() });
-        let mut trial = passed_run();
-        check(&mut trial, &cluster(plan), &results, &RunRecord::default());
-        trial
+        let mut run = passed_run();
+        check(&mut run, &cluster(plan), &results, &RunRecord::default());
+        run
     }
 
     #[test]

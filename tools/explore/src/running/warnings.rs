@@ -1,4 +1,5 @@
-//! What a plain run would name, and no symptom of a trial does: above all, losses and missed recoveries.
+//! What `assize run` would report, although a search does not count it as a symptom:
+//! above all, losses and missed recoveries.
 //! The texts have nothing that differs between runs, so that a summary can count them.
 
 use std::collections::BTreeSet;
@@ -11,8 +12,8 @@ use run::record::RunRecord;
 use runner::{EndRecord, MoveStop};
 
 use crate::case::Case;
+use crate::search_run::{Outcome, SearchRun};
 use crate::space::BasePlan;
-use crate::trial::{Outcome, Trial};
 
 const ALLOWED_LOSS: &str = "acknowledged writes are lost, which `objectives.lost_writes` allows";
 pub(crate) const SLOW_RECOVERY: &str = "the service had not recovered from a fault when the load ended";
@@ -23,36 +24,37 @@ const CATCH_UP_FACTOR: f64 = 1.1;
 /// A quicker answer is no sign of an overload.
 const SLOW_ANSWER_SECONDS: f64 = 0.5;
 
-/// The warnings of a trial that has its outcome.
+/// The warnings of a run that has its outcome.
 pub(super) fn collect(
-    trial: &Trial,
+    run: &SearchRun,
     plan: &BasePlan,
     results: &RunResults,
     record: &RunRecord,
     end: &EndRecord,
     operations: impl FnOnce() -> Vec<Operation>,
 ) -> BTreeSet<String> {
-    let mut warnings = BTreeSet::from_iter(results.findings.iter().filter_map(|it| of_finding(it, trial)));
+    let mut warnings = BTreeSet::from_iter(results.findings.iter().filter_map(|it| of_finding(it, run)));
     // A recording has no steady load that could recover.
-    if is_down(trial) || plan.has_recording {
+    if is_down(run) || plan.api.has_recording {
         return warnings;
     }
     let load_start = Time(record.load_start_ns.unwrap_or(0)).seconds();
     let load_end = load_start + Time(record.load_length_ns).seconds();
-    if trial.case.has_moves() {
-        warnings
-            .extend(trial.moves.iter().any(|it| it.stop == Some(MoveStop::NoRecovery)).then(|| SLOW_RECOVERY.into()));
+    if run.case.has_moves() {
+        warnings.extend(
+            run.effects.moves.iter().any(|it| it.stop == Some(MoveStop::NoRecovery)).then(|| SLOW_RECOVERY.into()),
+        );
     } else if stays_degraded(results, load_end)
-        && !may_be_failing_over(&trial.case, results, load_end)
+        && !may_be_failing_over(&run.case, results, load_end)
         && !is_catching_up(&results.series, load_end)
-        && !only_dead_connections_fail(&operations(), &results.faults, &plan.node_names, load_end)
+        && !only_dead_connections_fail(&operations(), &results.faults, &plan.nodes.names, load_end)
     {
         warnings.insert(SLOW_RECOVERY.into());
     }
     // Any run waits for the nodes to settle, for a slow restart, and for lost writes.
-    let usual_wait = plan.settle_ms_of(&trial.case) as f64 / 1e3 + load_start;
-    if let Some(limit) = plan.plain_recovery_timeout
-        && trial.outcome == Outcome::Passed
+    let usual_wait = plan.settle_ms_of(&run.case) as f64 / 1e3 + load_start;
+    if let Some(limit) = plan.times.plain_recovery_timeout
+        && run.outcome == Outcome::Passed
         && !results.faults.is_empty()
         && !warnings.contains(ALLOWED_LOSS)
         && Time(end.ended_ns).seconds() > load_end + usual_wait + limit.as_secs_f64()
@@ -65,11 +67,10 @@ pub(super) fn collect(
     warnings
 }
 
-fn of_finding(finding: &Finding, trial: &Trial) -> Option<String> {
+fn of_finding(finding: &Finding, run: &SearchRun) -> Option<String> {
     match finding.kind {
         FindingKind::LostWrites => {
-            let is_symptom =
-                trial.has_symptom(FindingKind::ModelViolated) || trial.has_symptom(FindingKind::LostWrites);
+            let is_symptom = run.has_symptom(FindingKind::ModelViolated) || run.has_symptom(FindingKind::LostWrites);
             (!is_symptom).then(|| ALLOWED_LOSS.into())
         }
         // See `stays_degraded`.
@@ -78,19 +79,22 @@ fn of_finding(finding: &Finding, trial: &Trial) -> Option<String> {
         | FindingKind::RecoveryNotShown
         | FindingKind::FinalReadsFailed
         | FindingKind::NodeServesNoReads => {
-            let is_reason = matches!(&trial.outcome, Outcome::Undecided(reason) if reason.contains(&finding.title()));
-            (!is_reason && !is_down(trial)).then(|| finding.signature().text)
+            let is_reason = matches!(&run.outcome, Outcome::Undecided(reason) if reason.contains(&finding.title()));
+            (!is_reason && !is_down(run)).then(|| finding.signature().text)
         }
         // Faults cause these in sound systems.
         FindingKind::Exception | FindingKind::NodeDown => None,
         kind if kind.category() == FindingCategory::Warning => Some(finding.signature().text),
-        _ => (finding.is_failure() && trial.symptoms().next().is_none()).then(|| finding.signature().text),
+        _ => (finding.is_failure() && run.symptoms().next().is_none()).then(|| finding.signature().text),
     }
 }
 
 /// Whether its failures already say that the system has stopped working.
-fn is_down(trial: &Trial) -> bool {
-    trial.findings.iter().any(|it| it.kind == FindingKind::NoRecovery || it.kind.category() == FindingCategory::Crash)
+fn is_down(run: &SearchRun) -> bool {
+    run.failure
+        .findings
+        .iter()
+        .any(|it| it.kind == FindingKind::NoRecovery || it.kind.category() == FindingCategory::Crash)
 }
 
 /// Whether the load has ended in an outage, or long after a heal that brought no recovery.

@@ -10,7 +10,7 @@ use run_index::SearchProgress;
 use crate::coverage::Coverage;
 use crate::reporting::files;
 use crate::reporting::summary::{ExploreSummary, counted};
-use crate::running::TrialRunner;
+use crate::running::CaseRunner;
 use crate::search::watch::WRITE_INTERVAL;
 use crate::search::{Exploration, ExploreEvent};
 
@@ -21,7 +21,7 @@ const SHARE_OF_TIMEOUT: f64 = 0.75;
 
 pub(super) struct LearningWatch<'a> {
     options: &'a Exploration<'a>,
-    runner: &'a TrialRunner<'a>,
+    runner: &'a CaseRunner<'a>,
     folder: &'a Path,
     start: Instant,
     /// Builds and the boot come before it.
@@ -34,11 +34,7 @@ pub(super) struct LearningWatch<'a> {
 }
 
 impl<'a> LearningWatch<'a> {
-    pub(super) fn new(
-        options: &'a Exploration<'a>,
-        runner: &'a TrialRunner<'a>,
-        folder: &'a Path,
-    ) -> LearningWatch<'a> {
+    pub(super) fn new(options: &'a Exploration<'a>, runner: &'a CaseRunner<'a>, folder: &'a Path) -> LearningWatch<'a> {
         let start = Instant::now();
         LearningWatch {
             options,
@@ -98,17 +94,21 @@ impl<'a> LearningWatch<'a> {
     fn describe(&self, phase: Option<String>, record: &ApiRecord) -> String {
         let plan = self.runner.plan;
         match phase.as_deref() {
-            _ if self.runner.stop.is_set() && plan.is_attached => "stopping, and removing the run's objects".into(),
+            _ if self.runner.stop.is_set() && plan.testbed.is_attached => {
+                "stopping, and removing the run's objects".into()
+            }
             None => "starting the system".into(),
-            Some("warm-up") if self.has_shown_replay && plan.has_recording => "sending the first double clicks".into(),
-            Some("warm-up") if plan.has_recording => "replaying the recording".into(),
+            Some("warm-up") if self.has_shown_replay && plan.api.has_recording => {
+                "sending the first double clicks".into()
+            }
+            Some("warm-up") if plan.api.has_recording => "replaying the recording".into(),
             Some("warm-up") => describe_steps(&record.learning),
             Some("load") if plan.tries_restart() => "restarting the application, to see what survives".into(),
             Some(other) => other.into(),
         }
     }
 
-    /// Shows the search on the site before its first trial.
+    /// Shows the search on the site before its first run.
     fn write_progress(&mut self) {
         if Instant::now() < self.next_write {
             return;

@@ -30,7 +30,7 @@ use crate::reporting::failure::{self, Failure};
 use crate::reporting::summary::ExploreSummary;
 use crate::reporting::{failed_runs, files};
 use crate::running::spark::SparkExecutors;
-use crate::running::{TrialRunner, learning};
+use crate::running::{CaseRunner, learning};
 use crate::search::learning_watch::LearningWatch;
 use crate::search::state::SearchState;
 use crate::search::watch::{News, SearchWatch};
@@ -166,15 +166,15 @@ impl<'a> Exploration<'a> {
         let read = if self.is_draft { BasePlan::read_draft } else { BasePlan::read };
         let plan = read(&self.source, self.real_time)?;
         let folder = self.open_folder(&plan)?;
-        let log = state::lock_trials(&folder)?;
+        let log = state::lock_runs_file(&folder)?;
         // Parallel real-time runs would disturb each other.
-        let cores = if plan.is_traced { choose_cores(self.jobs) } else { vec![0] };
+        let cores = if plan.testbed.is_traced { choose_cores(self.jobs) } else { vec![0] };
         let runs = folder.join("runs");
         let spark = self.spark_command.as_ref().map(|command| SparkExecutors::start(command, &runs)).transpose()?;
         let cores = spark.as_ref().map_or(cores, |spark| vec![0; spark.cores]);
         let (timeout, first_run) = (self.run_timeout, OnceLock::new());
         let api_record = learning::stored_record(&folder).into();
-        let runner = TrialRunner {
+        let runner = CaseRunner {
             plan: &plan,
             runs,
             timeout,
@@ -188,16 +188,16 @@ impl<'a> Exploration<'a> {
             run_folders: Mutex::default(),
             excused_stops: Mutex::default(),
         };
-        let learnt = plan.has_api.then(|| self.learn_api(&runner, &folder, emit)).transpose()?;
+        let learnt = plan.api.is_tested.then(|| self.learn_api(&runner, &folder, emit)).transpose()?;
         let plan = learnt.as_ref().unwrap_or(&plan);
-        let runner = TrialRunner { plan, ..runner };
+        let runner = CaseRunner { plan, ..runner };
         let state = SearchState::load(log, &folder, &runner)?;
         self.search(&runner, state, &folder, emit)
     }
 
     fn search(
         &self,
-        runner: &TrialRunner<'_>,
+        runner: &CaseRunner<'_>,
         state: SearchState,
         folder: &Path,
         emit: &mut dyn FnMut(ExploreEvent<'_>),
@@ -205,7 +205,7 @@ impl<'a> Exploration<'a> {
         let plan = runner.plan;
         let first = state.next_number();
         let mut first_seed = self.source.seed.unwrap_or(1);
-        if let Some(stored) = state.trials.iter().find(|trial| trial.number == 0) {
+        if let Some(stored) = state.runs.iter().find(|run| run.number == 0) {
             let _ = runner.first_run.set(stored.work_at_full_rate(plan));
             first_seed = stored.case.seed;
         }
@@ -225,7 +225,7 @@ impl<'a> Exploration<'a> {
             let on_progress = &|progress: &ShrinkProgress| _ = news.send(News::Shrinking(progress.clone()));
             let wants_one_failure = self.until_invalid;
             minimize(
-                &Minimizer { runner, first_new_trial: first, deadline, wants_one_failure, on_progress },
+                &Minimizer { runner, first_new_run: first, deadline, wants_one_failure, on_progress },
                 state,
                 folder,
             )
@@ -237,20 +237,20 @@ impl<'a> Exploration<'a> {
         summary.add_api(runner);
         summary.add_untested(state.untested(runner));
         summary.add_plain_run(self.passed_plain_run);
-        summary.failed_runs = failed_runs::save(plan, folder, &state.trials, &failures)?;
+        summary.outcomes.failed_runs = failed_runs::save(plan, folder, &state.runs, &failures)?;
         summary.failures = failures;
-        files::write_result(&summary, &state.trials, runner, folder)?;
+        files::write_result(&summary, &state.runs, runner, folder)?;
         Ok(summary)
     }
 
     /// The plan with the API file that a first run has written.
     fn learn_api(
         &self,
-        runner: &TrialRunner<'_>,
+        runner: &CaseRunner<'_>,
         folder: &Path,
         emit: &mut dyn FnMut(ExploreEvent<'_>),
     ) -> Result<BasePlan, RunError> {
-        if runner.plan.is_attached {
+        if runner.plan.testbed.is_attached {
             emit(ExploreEvent::Warning(RUNNING_SERVER_WARNING));
         }
         let mut watch = LearningWatch::new(self, runner, folder);
@@ -285,11 +285,11 @@ impl<'a> Exploration<'a> {
 }
 
 fn announce(plan: &BasePlan, folder: &Path, seed: u64, emit: &mut dyn FnMut(ExploreEvent<'_>)) {
-    let mut kinds = Vec::from_iter(plan.kinds.iter().map(|kind| kind.name));
-    if plan.has_recording {
+    let mut kinds = Vec::from_iter(plan.faults.kinds.iter().map(|kind| kind.name()));
+    if plan.api.has_recording {
         kinds.insert(0, "pairs of requests");
     }
-    if plan.is_for_command {
+    if plan.testbed.is_for_command {
         kinds.push("thread schedules and holds in the command");
     }
     emit(ExploreEvent::Started { folder, kinds: &kinds, seed });
@@ -300,13 +300,13 @@ fn announce(plan: &BasePlan, folder: &Path, seed: u64, emit: &mut dyn FnMut(Expl
 fn minimize(minimizer: &Minimizer<'_>, state: &Mutex<SearchState>, folder: &Path) -> Result<Vec<Failure>, RunError> {
     let runner = minimizer.runner;
     // Copies, because the watch needs the state meanwhile.
-    let failed = Vec::from_iter(lock(state).trials.iter().filter(|trial| trial.symptoms().next().is_some()).cloned());
+    let failed = Vec::from_iter(lock(state).runs.iter().filter(|run| run.symptoms().next().is_some()).cloned());
     let mut groups = minimizer.group(&failed)?;
-    if runner.plan.is_traced {
+    if runner.plan.testbed.is_traced {
         let state = &mut *lock(state);
         state.repeats.update(&mut groups);
         state.repeats.write(folder)?;
-        state.trials.iter_mut().for_each(|trial| state.repeats.excuse_fixed(trial));
+        state.runs.iter_mut().for_each(|run| state.repeats.excuse_fixed(run));
     }
     failure::save_all(runner, &folder.join("failures"), groups)
 }

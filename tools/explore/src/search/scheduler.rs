@@ -9,9 +9,9 @@ use crate::case::Case;
 use crate::coverage::Coverage;
 use crate::drawing::DrawContext;
 use crate::search::shares::StrategyShares;
+use crate::search_run::SearchRun;
 use crate::space::BasePlan;
 use crate::strategies::{Strategy, StrategyId};
-use crate::trial::Trial;
 
 /// Drawn settings may contradict each other or the plan. The seed then draws again, this often.
 const MAX_DRAWS: u64 = 20;
@@ -68,11 +68,11 @@ impl Scheduler {
         coverage.count_draws(case);
     }
 
-    /// Adds a trial to the coverage, and charges its strategy for it.
-    pub(super) fn add(&mut self, trial: &mut Trial, coverage: &mut Coverage, plan: &BasePlan) {
-        let novelty = coverage.add(trial, plan);
-        let has_reached_more = trial.reached() > 0 || !trial.modules.is_empty();
-        let has_yield = has_reached_more || self.strategies[&trial.case.strategy].has_yield(&novelty);
-        self.shares.add(trial, has_yield, plan);
+    /// Adds a run to the coverage, and charges its strategy for it.
+    pub(super) fn add(&mut self, run: &mut SearchRun, coverage: &mut Coverage, plan: &BasePlan) {
+        let novelty = coverage.add(run, plan);
+        let has_reached_more = run.reached() > 0 || !run.reach.modules.is_empty();
+        let has_yield = has_reached_more || self.strategies[&run.case.strategy].has_yield(&novelty);
+        self.shares.add(run, has_yield, plan);
     }
 }

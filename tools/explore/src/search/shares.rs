@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use crate::coverage::costs::RUN_COST;
 use crate::kinds::Targets;
+use crate::search_run::SearchRun;
 use crate::space::BasePlan;
 use crate::strategies::StrategyId;
 use crate::strategies::untried::EARLY_CASES;
-use crate::trial::Trial;
 
 /// About what the breakpoints of one hold cost.
 const HOLD_COST: f64 = 400.0;
@@ -35,7 +35,7 @@ struct Account {
 impl StrategyShares {
     /// All strategies, from the one whose turn it is. After the early cases, those that have had none go first.
     pub(crate) fn in_turn(&self, plan: &BasePlan, drawn_cases: u64) -> Vec<StrategyId> {
-        let are_all_due = drawn_cases >= EARLY_CASES && !plan.has_api;
+        let are_all_due = drawn_cases >= EARLY_CASES && !plan.api.is_tested;
         let finish = |strategy: &StrategyId| {
             let Some(account) = self.0.get(strategy) else { return 0.0 };
             let is_overdue = are_all_due && account.running == 0 && account.total_cost == 0.0;
@@ -52,9 +52,9 @@ impl StrategyShares {
         self.0.entry(strategy).and_modify(|account| account.running += 1);
     }
 
-    pub(crate) fn add(&mut self, trial: &Trial, has_yield: bool, plan: &BasePlan) {
-        let Some(account) = self.0.get_mut(&trial.case.strategy) else {
-            let (_, calls) = trial.work_of_whole_load(plan);
+    pub(crate) fn add(&mut self, run: &SearchRun, has_yield: bool, plan: &BasePlan) {
+        let Some(account) = self.0.get_mut(&run.case.strategy) else {
+            let (_, calls) = run.work_of_whole_load(&plan.times);
             let account = || Account {
                 used: 0.0,
                 total_cost: 0.0,
@@ -65,15 +65,15 @@ impl StrategyShares {
             self.0 = StrategyId::all().map(|strategy| (strategy, account())).collect();
             return;
         };
-        let holds = trial.case.effective_faults().filter(|fault| fault.kind.targets == Targets::Threads).count();
-        let recorded = RUN_COST + trial.calls as f64 + HOLD_COST * holds as f64;
+        let holds = run.case.effective_faults().filter(|fault| fault.kind.targets == Targets::Threads).count();
+        let recorded = RUN_COST + run.calls as f64 + HOLD_COST * holds as f64;
         // A run that ends with an error records no calls.
-        let cost = if trial.calls == 0 { account.mean_cost } else { recorded };
+        let cost = if run.calls == 0 { account.mean_cost } else { recorded };
         account.running = account.running.saturating_sub(1);
         account.mean_cost += SMOOTHING * (cost - account.mean_cost);
         account.mean_yield += SMOOTHING * (f64::from(has_yield) - account.mean_yield);
         account.total_cost += cost;
-        account.used += cost / account.weight(trial.case.strategy, plan);
+        account.used += cost / account.weight(run.case.strategy, plan);
     }
 }
 
@@ -94,8 +94,8 @@ mod tests {
     fn cheap_runs_of_another_strategy_do_not_keep_races_waiting() {
         let plan = cluster("");
         let mut shares = StrategyShares::default();
-        shares.add(&Trial { calls: 1_000_000, ..passed_run() }, true, &plan);
-        (0..EARLY_CASES).for_each(|_| shares.add(&Trial { calls: 100, ..passed_run() }, true, &plan));
+        shares.add(&SearchRun { calls: 1_000_000, ..passed_run() }, true, &plan);
+        (0..EARLY_CASES).for_each(|_| shares.add(&SearchRun { calls: 100, ..passed_run() }, true, &plan));
         let next = |drawn_cases| {
             let mut names = shares.in_turn(&plan, drawn_cases).into_iter().map(|strategy| strategy.kind().name);
             names.find(|name| ["swarm", "hold"].contains(name)).unwrap()

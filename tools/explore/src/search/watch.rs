@@ -13,10 +13,10 @@ use crate::minimize::ShrinkProgress;
 use crate::reporting::failure::{self, Failure};
 use crate::reporting::files;
 use crate::reporting::summary::{ExploreSummary, counted};
-use crate::running::TrialRunner;
+use crate::running::CaseRunner;
 use crate::search::ExploreEvent;
 use crate::search::state::SearchState;
-use crate::trial::Trial;
+use crate::search_run::SearchRun;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// The site reloads its pages as often.
@@ -31,7 +31,7 @@ pub(super) enum News {
 }
 
 pub(super) struct SearchWatch<'a> {
-    runner: &'a TrialRunner<'a>,
+    runner: &'a CaseRunner<'a>,
     state: &'a Mutex<SearchState>,
     folder: &'a Path,
     emit: &'a mut dyn FnMut(ExploreEvent<'_>),
@@ -48,13 +48,13 @@ pub(super) struct SearchWatch<'a> {
 
 impl<'a> SearchWatch<'a> {
     pub(super) fn new(
-        runner: &'a TrialRunner<'a>,
+        runner: &'a CaseRunner<'a>,
         state: &'a Mutex<SearchState>,
         folder: &'a Path,
         max_runs: u64,
         emit: &'a mut dyn FnMut(ExploreEvent<'_>),
     ) -> SearchWatch<'a> {
-        let earlier_runs = lock(state).trials.len();
+        let earlier_runs = lock(state).runs.len();
         SearchWatch {
             runner,
             state,
@@ -121,7 +121,7 @@ impl<'a> SearchWatch<'a> {
 
     /// Those of the runs that still go on.
     fn report_suspects(&mut self, deadline: Instant) {
-        if self.runner.plan.has_recording {
+        if self.runner.plan.api.has_recording {
             self.runner.read_ledgers();
             let suspects = lock(self.state).read_api_record(self.runner);
             suspects.into_iter().for_each(|suspect| self.report_news(News::Suspect(suspect), deadline));
@@ -131,29 +131,29 @@ impl<'a> SearchWatch<'a> {
     fn report_progress(&mut self, deadline: Instant) {
         let state = lock(self.state);
         let mut summary = state.summary(self.runner.plan, self.folder);
-        self.update_found(&state.trials);
+        self.update_found(&state.runs);
         self.update_progress(&summary, deadline);
         summary.failures.clone_from(&self.found);
         summary.mark_unfinished(self.progress.clone());
         if Instant::now() >= self.next_write {
             self.next_write = Instant::now() + WRITE_INTERVAL;
             summary.add_api(self.runner);
-            // The trials are stored, and the end of the search reports a disk that is still full.
-            let _ = files::write_progress(&summary, &state.trials, self.runner, self.folder);
+            // The runs are stored, and the end of the search reports a disk that is still full.
+            let _ = files::write_progress(&summary, &state.runs, self.runner, self.folder);
         }
         drop(state);
         (self.emit)(ExploreEvent::Progress(&summary));
     }
 
     /// Saves a plan for each new symptom, and counts the runs of all.
-    fn update_found(&mut self, trials: &[Trial]) {
-        for symptom in BTreeSet::from_iter(trials.iter().flat_map(Trial::symptoms)) {
+    fn update_found(&mut self, runs: &[SearchRun]) {
+        for symptom in BTreeSet::from_iter(runs.iter().flat_map(SearchRun::symptoms)) {
             if self.found.iter().all(|failure| failure.symptom != *symptom) {
-                self.found.extend(failure::save_first(self.runner, &self.folder.join("found"), trials, symptom));
+                self.found.extend(failure::save_first(self.runner, &self.folder.join("found"), runs, symptom));
             }
         }
         for failure in &mut self.found {
-            failure.runs = trials.iter().flat_map(Trial::symptoms).filter(|it| **it == failure.symptom).count();
+            failure.runs = runs.iter().flat_map(SearchRun::symptoms).filter(|it| **it == failure.symptom).count();
         }
         self.found.retain(|failure| failure.runs > 0);
     }
@@ -166,9 +166,9 @@ impl<'a> SearchWatch<'a> {
             progress.minimizing = Some(describe(shrinking));
             return;
         }
-        progress.first_run_phase = lock(&self.runner.status).phase.clone().filter(|_| summary.runs == 0);
-        progress.add_sample(summary.runs, summary.failed);
-        let done = (summary.runs - self.earlier_runs) as u64;
+        progress.first_run_phase = lock(&self.runner.status).phase.clone().filter(|_| summary.outcomes.runs == 0);
+        progress.add_sample(summary.outcomes.runs, summary.outcomes.failed);
+        let done = (summary.outcomes.runs - self.earlier_runs) as u64;
         if done > 0 {
             let for_other_runs = progress.seconds / done as f64 * self.max_runs.saturating_sub(done) as f64;
             progress.seconds_left = progress.seconds_left.min(for_other_runs);

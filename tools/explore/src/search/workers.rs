@@ -1,4 +1,4 @@
-//! The loop of a search: each core draws a case, runs it and stores its trial, until the time is up.
+//! The loop of a search: each core draws a case, runs it and stores the result, until the time is up.
 
 use std::sync::Mutex;
 use std::sync::mpsc::Sender;
@@ -12,31 +12,31 @@ use virtual_backend::cost::CostPart;
 
 use crate::case::Case;
 use crate::reporting::test_command;
-use crate::running::{TrialRunner, diagnosis, first_run};
+use crate::running::{CaseRunner, diagnosis, first_run};
 use crate::search::Exploration;
 use crate::search::state::SearchState;
 use crate::search::watch::News;
-use crate::trial::{Outcome, Trial};
+use crate::search_run::{Outcome, SearchRun};
 
 /// If the first so many drawn runs have no verdict, the plan may be the cause.
 const MAX_UNDECIDED_RUNS: usize = 5;
 
 pub(super) struct Workers<'a> {
     pub options: &'a Exploration<'a>,
-    pub runner: &'a TrialRunner<'a>,
+    pub runner: &'a CaseRunner<'a>,
     pub state: &'a Mutex<SearchState>,
     pub deadline: Instant,
-    /// The seed of trial 0.
+    /// The seed of run 0.
     pub first_seed: u64,
-    /// The number of the first trial that is not stored yet.
+    /// The number of the first run that is not stored yet.
     pub first: u64,
     pub news: Sender<News>,
 }
 
 impl Workers<'_> {
-    /// Adds trials to the state until the search is over.
+    /// Adds runs to the state until the search is over.
     pub(super) fn run(self) -> Result<(), RunError> {
-        let run_trial = |job: &SeedJob<'_>| self.run_trial(job).transpose();
+        let run_job = |job: &SeedJob<'_>| self.run_job(job).transpose();
         let is_last = |failed: &Result<bool, RunError>| {
             failed.as_ref().map_or(true, |failed| *failed && self.options.until_invalid)
         };
@@ -47,26 +47,26 @@ impl Workers<'_> {
         let mut last = Ok(false);
         for numbers in alone.into_iter().chain([rest]) {
             if !numbers.is_empty() && !is_last(&last) {
-                seeds::search(numbers, self.runner.cores.len(), &run_trial, &is_last, &mut |result| last = result);
+                seeds::search(numbers, self.runner.cores.len(), &run_job, &is_last, &mut |result| last = result);
             }
         }
         // The first idle worker ends that search, while the last runs may still bring suspects.
         let mut next = self.first;
         while !is_last(&last) && lock(self.state).has_open_suspect() && next < lock(self.state).next_number() {
             next = lock(self.state).next_number();
-            seeds::search(next..=last_number, self.runner.cores.len(), &run_trial, &is_last, &mut |it| last = it);
+            seeds::search(next..=last_number, self.runner.cores.len(), &run_job, &is_last, &mut |it| last = it);
         }
         last.map(drop)
     }
 
     /// Returns whether the run has failed, or `None` if the search is over.
-    fn run_trial(&self, job: &SeedJob<'_>) -> Result<Option<bool>, RunError> {
+    fn run_job(&self, job: &SeedJob<'_>) -> Result<Option<bool>, RunError> {
         let Workers { runner, deadline, first_seed, .. } = *self;
         let plan = runner.plan;
         if self.is_over(job) {
             return Ok(None);
         }
-        let trial = if job.seed == 0 {
+        let run = if job.seed == 0 {
             first_run::run(runner, first_seed)?
         } else {
             let time_left = deadline.saturating_duration_since(Instant::now());
@@ -75,30 +75,30 @@ impl Workers<'_> {
             let case = Case { max_calls, ..case };
             runner.run_with_control(case, job.worker, &|| job.is_obsolete())?
         };
-        let Some(mut trial) = trial else { return Ok(None) };
+        let Some(mut run) = run else { return Ok(None) };
         if job.seed == 0 {
-            self.check_first_run(&trial, job)?;
-        } else if self.may_have_old_data(&trial)
+            self.check_first_run(&run, job)?;
+        } else if self.may_have_old_data(&run)
             && self.stop_if(job, |control| diagnosis::has_old_data(runner, control))?
         {
             lock(self.state).shares_data = true;
         }
-        self.test_saved_start(&mut trial, job)?;
-        let _ = runner.first_run.set(trial.work_at_full_rate(plan));
-        self.store(Trial { number: job.seed, ..trial }, job).map(Some)
+        self.test_saved_start(&mut run, job)?;
+        let _ = runner.first_run.set(run.work_at_full_rate(plan));
+        self.store(SearchRun { number: job.seed, ..run }, job).map(Some)
     }
 
-    /// Tests the saved start if that is due, and notes the result in `trial`. It costs two starts, so it
+    /// Tests the saved start if that is due, and notes the result in `run`. It costs two starts, so it
     /// keeps neither the first run with a fault nor a failure waiting.
-    fn test_saved_start(&self, trial: &mut Trial, job: &SeedJob<'_>) -> Result<(), RunError> {
+    fn test_saved_start(&self, run: &mut SearchRun, job: &SeedJob<'_>) -> Result<(), RunError> {
         let is_last = job.seed - self.first + 1 >= self.options.max_runs;
-        if job.seed < 2 || is_last || trial.symptoms().next().is_some() || self.is_over(job) {
+        if job.seed < 2 || is_last || run.symptoms().next().is_some() || self.is_over(job) {
             return Ok(());
         }
         let Some(first) = lock(self.state).take_untested_start() else { return Ok(()) };
         let start = Instant::now();
-        trial.saved_start = first_run::try_saved_start(self.runner, &first, job)?;
-        trial.add_seconds(CostPart::Preparation, start.elapsed().as_secs_f64());
+        run.saved_start = first_run::try_saved_start(self.runner, &first, job)?;
+        run.add_seconds(CostPart::Preparation, start.elapsed().as_secs_f64());
         Ok(())
     }
 
@@ -115,33 +115,33 @@ impl Workers<'_> {
     }
 
     /// Unless it has passed, ends the search or says why.
-    fn check_first_run(&self, trial: &Trial, job: &SeedJob<'_>) -> Result<(), RunError> {
-        match trial.outcome {
+    fn check_first_run(&self, run: &SearchRun, job: &SeedJob<'_>) -> Result<(), RunError> {
+        match run.outcome {
             Outcome::Passed => return Ok(()),
             Outcome::Failed(_) if self.runner.plan.varies_only_tests() => return Ok(()),
-            Outcome::Error(_) => return Err(diagnosis::start_error(self.runner, trial)),
-            _ if diagnosis::points_to_plan(self.runner, trial) => self.stop_if_plan_is_undecided(job)?,
+            Outcome::Error(_) => return Err(diagnosis::start_error(self.runner, run)),
+            _ if diagnosis::points_to_plan(self.runner, run) => self.stop_if_plan_is_undecided(job)?,
             _ => {}
         }
         if lock(self.state).stop_reasons.is_empty() {
-            let reasons = diagnosis::explain(self.runner, trial).join("\n");
+            let reasons = diagnosis::explain(self.runner, run).join("\n");
             let _ =
                 self.news.send(News::Warning(format!("the first run has no faults, and does not pass:\n{reasons}")));
         }
         Ok(())
     }
 
-    /// Returns whether the trial counts as a failure.
-    fn store(&self, trial: Trial, job: &SeedJob<'_>) -> Result<bool, RunError> {
+    /// Returns whether the run counts as a failure.
+    fn store(&self, run: SearchRun, job: &SeedJob<'_>) -> Result<bool, RunError> {
         let mut state = lock(self.state);
-        state.add(trial, self.runner)?.into_iter().for_each(|news| _ = self.news.send(news));
-        let has_failed = if self.runner.plan.is_for_command {
-            test_command::is_settled(&state.trials)
+        state.add(run, self.runner)?.into_iter().for_each(|news| _ = self.news.send(news));
+        let has_failed = if self.runner.plan.testbed.is_for_command {
+            test_command::is_settled(&state.runs)
         } else {
-            state.trials.last().is_some_and(|trial| trial.symptoms().next().is_some())
+            state.runs.last().is_some_and(|run| run.symptoms().next().is_some())
         };
-        let mut drawn = state.trials.iter().filter(|trial| trial.number >= self.first.max(1));
-        let is_stuck = drawn.clone().count() == MAX_UNDECIDED_RUNS && !drawn.any(Trial::has_verdict);
+        let mut drawn = state.runs.iter().filter(|run| run.number >= self.first.max(1));
+        let is_stuck = drawn.clone().count() == MAX_UNDECIDED_RUNS && !drawn.any(SearchRun::has_verdict);
         drop(state);
         if is_stuck {
             self.stop_if_plan_is_undecided(job)?;
@@ -150,10 +150,10 @@ impl Workers<'_> {
     }
 
     /// Only the first anomaly of a search is worth another run.
-    fn may_have_old_data(&self, trial: &Trial) -> bool {
-        let has_anomaly = |trial: &Trial| trial.has_symptom(FindingKind::ModelViolated);
-        let is_first_anomaly = has_anomaly(trial) && !lock(self.state).trials.iter().any(has_anomaly);
-        (is_first_anomaly && self.runner.plan.may_share_data) || diagnosis::has_old_data(self.runner, trial)
+    fn may_have_old_data(&self, run: &SearchRun) -> bool {
+        let has_anomaly = |run: &SearchRun| run.has_symptom(FindingKind::ModelViolated);
+        let is_first_anomaly = has_anomaly(run) && !lock(self.state).runs.iter().any(has_anomaly);
+        (is_first_anomaly && self.runner.plan.testbed.may_share_data) || diagnosis::has_old_data(self.runner, run)
     }
 
     fn stop_if_plan_is_undecided(&self, job: &SeedJob<'_>) -> Result<(), RunError> {
@@ -161,7 +161,7 @@ impl Workers<'_> {
     }
 
     /// Stops the search if a run without faults confirms a suspicion, and returns whether it did.
-    fn stop_if(&self, job: &SeedJob<'_>, confirms: impl Fn(&Trial) -> bool) -> Result<bool, RunError> {
+    fn stop_if(&self, job: &SeedJob<'_>, confirms: impl Fn(&SearchRun) -> bool) -> Result<bool, RunError> {
         let seed = self.first_seed.wrapping_add(job.seed + 1);
         let reasons = diagnosis::run_control(self.runner, seed, job.worker, confirms)?;
         let is_confirmed = !reasons.is_empty();

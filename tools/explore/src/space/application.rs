@@ -29,25 +29,32 @@ pub(crate) struct ApplicationKills {
 impl BasePlan {
     /// The nodes that the run which learns the API should restart.
     pub(crate) fn nodes_to_restart(&self) -> &[String] {
-        let may_restart =
-            if self.spares_an_endpoint() { self.allows(&KILL) } else { self.kinds.iter().any(|kind| kind.restarts) };
-        if may_restart && !self.has_chosen_targets && !self.is_attached { &self.endpoints } else { &[] }
+        let may_restart = if self.spares_an_endpoint() {
+            self.allows(&KILL)
+        } else {
+            self.faults.kinds.iter().any(|kind| kind.restarts)
+        };
+        if may_restart && !self.nodes.has_chosen_targets && !self.testbed.is_attached {
+            &self.nodes.endpoints
+        } else {
+            &[]
+        }
     }
 
     /// Whether there is such a run, and it has a node to restart.
     pub(crate) fn tries_restart(&self) -> bool {
-        self.known_api.is_none() && !self.has_recording && !self.nodes_to_restart().is_empty()
+        self.api.known_file.is_none() && !self.api.has_recording && !self.nodes_to_restart().is_empty()
     }
 
     /// The nodes that may be killed at any time, or at the calls of a write.
     pub(crate) fn nodes_to_kill(&self, write: Option<&str>) -> Vec<String> {
-        let ApplicationKills { nodes, writes, .. } = &self.application_kills;
+        let ApplicationKills { nodes, writes, .. } = &self.api.application_kills;
         let is_safe = writes.as_ref().is_none_or(|writes| write.is_some_and(|write| writes.contains(write)));
-        self.targets.iter().chain(nodes.iter().filter(|_| is_safe)).cloned().collect()
+        self.nodes.targets.iter().chain(nodes.iter().filter(|_| is_safe)).cloned().collect()
     }
 
     fn spares_an_endpoint(&self) -> bool {
-        self.endpoints.iter().any(|node| !self.targets.contains(node))
+        self.nodes.endpoints.iter().any(|node| !self.nodes.targets.contains(node))
     }
 }
 
@@ -76,7 +83,8 @@ impl ApplicationKills {
         if let Some(error) = &outcome.error {
             return not_killed(&format!("a restart was tried, and {error}"));
         }
-        let nodes = Vec::from_iter(plan.endpoints.iter().filter(|node| !plan.targets.contains(node)).cloned());
+        let nodes =
+            Vec::from_iter(plan.nodes.endpoints.iter().filter(|node| !plan.nodes.targets.contains(node)).cloned());
         if outcome.lost.is_empty() {
             return ApplicationKills { nodes, ..ApplicationKills::default() };
         }
@@ -92,9 +100,9 @@ impl ApplicationKills {
     }
 
     fn sparing_target(plan: &BasePlan, why: &str) -> ApplicationKills {
-        let others = Vec::from_iter(plan.targets.iter().filter(|node| !plan.endpoints.contains(node)));
+        let others = Vec::from_iter(plan.nodes.targets.iter().filter(|node| !plan.nodes.endpoints.contains(node)));
         let setting = if others.is_empty() {
-            let kinds = Vec::from_iter(plan.kinds.iter().filter(|kind| !kind.restarts).map(|kind| kind.name));
+            let kinds = Vec::from_iter(plan.faults.kinds.iter().filter(|kind| !kind.restarts).map(|kind| kind.name()));
             ("explore.faults".into(), list(&kinds))
         } else {
             ("explore.nodes".into(), list(&others))
@@ -108,8 +116,8 @@ impl ApplicationKills {
 }
 
 fn application_name(plan: &BasePlan) -> String {
-    let names = RoleNames::from_plan(plan);
-    let nodes = Vec::from_iter(plan.endpoints.iter().map(|node| names.node(node)));
+    let names = RoleNames::from_nodes(&plan.nodes);
+    let nodes = Vec::from_iter(plan.nodes.endpoints.iter().map(|node| names.node(node)));
     format!("the application ({})", nodes.join(", "))
 }
 
@@ -127,7 +135,10 @@ mod tests {
     /// `n1` is the application, and `n2` its database.
     fn plan(targets: &[&str]) -> BasePlan {
         let targets = targets.iter().map(ToString::to_string).collect();
-        BasePlan { targets, has_chosen_targets: false, ..services("explore.faults = ['kill', 'pause']") }
+        let mut plan = services("explore.faults = ['kill', 'pause']");
+        plan.nodes.targets = targets;
+        plan.nodes.has_chosen_targets = false;
+        plan
     }
 
     fn outcome(kept: &[&str], lost: &[&str]) -> RestartOutcome {
@@ -151,10 +162,10 @@ mod tests {
             (None, [false; 3]),
         ] {
             let mut plan = plan(&["n2"]);
-            plan.application_kills = ApplicationKills::new(&plan, outcome.as_ref());
+            plan.api.application_kills = ApplicationKills::new(&plan, outcome.as_ref());
             let is_killed = [None, Some("note"), Some("cart")].map(|it| plan.nodes_to_kill(it).contains(&"n1".into()));
             assert_eq!(is_killed, expected, "{outcome:?}");
-            assert_eq!(plan.application_kills.reason.is_none(), expected[0], "{outcome:?}");
+            assert_eq!(plan.api.application_kills.reason.is_none(), expected[0], "{outcome:?}");
         }
     }
 

@@ -1,35 +1,50 @@
 //! The kinds of faults that a plan's system should survive.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use fault::{FAULTS, Requirement, SearchSpace};
+use plan::EffectivePlan;
 use run::RunPlan;
 
+use super::millis;
+use super::restarts::PlannedRestarts;
 use crate::kinds::{self, DefaultIf, Kind, Needs};
 
-pub(super) struct FailureModel {
+/// The faults that a search may draw, and the limits that hold for them.
+pub(crate) struct FailureModel {
     pub kinds: Vec<Kind>,
     /// Those of them that are drawn only if one service turns out to use another.
     pub only_between_services: Vec<Kind>,
     /// The names in `explore.faults`, each with the reason if it is not among the kinds.
     pub listed: Vec<(&'static str, Option<&'static str>)>,
+    /// If set, faults do not overlap.
+    pub min_gap_ms: Option<u64>,
+    /// Whether faults may hit a majority.
+    pub beyond_quorum: bool,
+    /// `faults.max_down` of the cases.
+    pub max_down: Option<usize>,
+    /// The longest fault of the plan's own schedule that has `failover = true`.
+    pub scheduled_failover_ms: Option<u64>,
+    pub restarts: PlannedRestarts,
 }
 
 impl FailureModel {
-    /// The kinds of `explore.faults`, or else the default ones. `scheduled` has those of the plan's own schedule.
+    /// The kinds of `explore.faults`, or else the default ones. `written` still has the plan's own schedule.
     pub(super) fn from_plan(
         plan: &RunPlan,
         space: &SearchSpace,
-        scheduled: &[String],
+        written: &EffectivePlan,
         roles: &BTreeMap<String, String>,
     ) -> FailureModel {
+        let scheduled = scheduled_kinds(written);
         let candidates = space.faults.as_deref().unwrap_or(FAULTS);
         let is_listed = space.faults.is_some();
         let is_survivable = |kind: &Kind| !(kind.is_destructive() && plan.system.info().needs_every_disk);
         let mut kinds = Vec::new();
         let mut only_between_services = Vec::new();
         for kind in candidates.iter().filter_map(|kind| kinds::find(kind.name)).filter(is_survivable) {
-            if (is_listed || is_default(kind, plan, scheduled)) && has_effect(kind, plan) {
+            if (is_listed || is_default(kind, plan, &scheduled)) && has_effect(kind, plan) {
                 kinds.push(kind);
             } else if !is_listed && is_traced(plan) && is_default_between_services(kind, plan, roles) {
                 only_between_services.push(kind);
@@ -40,10 +55,39 @@ impl FailureModel {
             kinds.retain(|kind| !lacks_disk_control(kind, plan));
         }
         kinds.extend(&only_between_services);
-        let obstacle = |name: &str| kinds.iter().all(|kind| kind.name != name).then(|| why_unusable(name, plan));
+        let obstacle = |name: &str| kinds.iter().all(|kind| kind.name() != name).then(|| why_unusable(name, plan));
         let listed = space.faults.iter().flatten().map(|kind| (kind.name, obstacle(kind.name))).collect();
-        FailureModel { kinds, only_between_services, listed }
+        FailureModel {
+            kinds,
+            only_between_services,
+            listed,
+            min_gap_ms: space.min_gap.map(millis),
+            beyond_quorum: plan.schedule.fault_policy.beyond_quorum,
+            max_down: max_down(plan),
+            scheduled_failover_ms: scheduled_failover(written).map(millis),
+            restarts: PlannedRestarts::from_settings(written),
+        }
     }
+}
+
+pub(super) fn max_down(plan: &RunPlan) -> Option<usize> {
+    let minority = (plan.system.nodes().saturating_sub(plan.system.info().spared_nodes.len() + 1) / 2).max(1);
+    plan.schedule.fault_policy.max_down.or((!plan.schedule.fault_policy.beyond_quorum).then_some(minority))
+}
+
+/// The kinds of faults in the plan's own schedule.
+fn scheduled_kinds(written: &EffectivePlan) -> Vec<String> {
+    let is_kind = |setting: &str| {
+        let is_in_entry = setting.starts_with("faults.at[") || setting.starts_with("faults.moves[");
+        setting.starts_with("faults.random.kinds[") || (is_in_entry && setting.ends_with("].kind"))
+    };
+    written.texts().into_iter().filter(|(setting, _)| is_kind(setting)).map(|(_, kind)| kind).collect()
+}
+
+fn scheduled_failover(written: &EffectivePlan) -> Option<Duration> {
+    let document = written.document();
+    let entries = document.root().section("faults").tables("at");
+    entries.iter().filter(|entry| entry.get("failover") == Some(true)).filter_map(|entry| entry.get("lasts")).max()
 }
 
 fn why_unusable(name: &str, plan: &RunPlan) -> &'static str {
@@ -60,7 +104,7 @@ fn is_default(kind: Kind, plan: &RunPlan, scheduled: &[String]) -> bool {
     let is_built_in = !plan.settings.has(&format!("faults.commands.{kind}"));
     kind.default_if.iter().any(|reason| match reason {
         DefaultIf::Always => true,
-        DefaultIf::Scheduled => is_built_in && scheduled.iter().any(|name| name == kind.name),
+        DefaultIf::Scheduled => is_built_in && scheduled.iter().any(|name| name == kind.name()),
         DefaultIf::VirtualTime => is_traced(plan),
         DefaultIf::Application => !plan.system.info().spared_nodes.is_empty(),
         DefaultIf::Services | DefaultIf::Containers | DefaultIf::ContainersWithoutTests => false,
@@ -89,12 +133,12 @@ fn has_effect(kind: Kind, plan: &RunPlan) -> bool {
 
 /// Processes in real time have the machine's own disk.
 fn lacks_disk_control(kind: Kind, plan: &RunPlan) -> bool {
-    let needs_disk = FAULTS.iter().any(|it| it.name == kind.name && it.needs.contains(&Requirement::Disk));
-    let is_virtual = run::REGISTRY.backends.iter().any(|it| it.name == plan.testbed && it.virtual_time);
+    let needs_disk = kind.fault.needs.contains(&Requirement::Disk);
+    let is_virtual = run::REGISTRY.backends.iter().any(|it| it.name == plan.backend.name && it.virtual_time);
     let has_command = plan.settings.has(&format!("faults.commands.{kind}"));
     needs_disk && !is_virtual && !has_command && plan.system.transport() != sut::Transport::Containers
 }
 
 fn is_traced(plan: &RunPlan) -> bool {
-    plan.testbed == virtual_backend::NAME
+    plan.backend.name == virtual_backend::NAME
 }

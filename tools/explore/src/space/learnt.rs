@@ -25,26 +25,29 @@ impl BasePlan {
         let saved = self.saved_case.as_ref().filter(|case| case.names_operations());
         let mut set = Vec::new();
         if saved.is_some() {
-            let load = if self.is_attached { PLAIN_LOAD_OF_RUNNING_SERVER } else { PLAIN_LOAD };
+            let load = if self.testbed.is_attached { PLAIN_LOAD_OF_RUNNING_SERVER } else { PLAIN_LOAD };
             set.push((LOAD.into(), load.into()));
         }
-        set.extend(self.set.iter().filter(|(key, _)| key != "api.openapi").cloned());
+        set.extend(self.source.set.iter().filter(|(key, _)| key != "api.openapi").cloned());
         set.push(("api.file".into(), string(&file.to_string_lossy())));
-        if self.has_recording {
+        if self.api.has_recording {
             set.push((LOAD.into(), MAX_LOAD_OF_RECORDING.into()));
         }
         set.push(("api.learn".into(), "false".into()));
         set.extend(kills.settings.iter().cloned());
 
         // `set` names the testbed already.
-        let mut plan = BasePlan::read(&PlanSource { name: &self.file, text: &self.text, set: &set, seed: None }, true)?;
+        let mut plan = BasePlan::read(
+            &PlanSource { name: &self.source.file, text: &self.source.text, set: &set, seed: None },
+            true,
+        )?;
         plan.saved_case.clone_from(&self.saved_case);
         // `kills` may have set `explore.faults`, which is then no list of the user.
-        plan.listed_kinds.clone_from(&self.listed_kinds);
-        plan.application_kills = kills;
-        plan.learning = record.learning.clone();
+        plan.faults.listed.clone_from(&self.faults.listed);
+        plan.api.application_kills = kills;
+        plan.api.learning = record.learning.clone();
         // A search from a saved failure begins around that.
-        plan.api_pairs.iter_mut().for_each(|pair| pair.is_urgent &= self.saved_case.is_none());
+        plan.api.pairs.iter_mut().for_each(|pair| pair.is_urgent &= self.saved_case.is_none());
         if let Some(saved) = saved {
             plan.prefer_operations_of(saved);
         }
@@ -53,14 +56,14 @@ impl BasePlan {
 
     /// The pair that has shown a bug while learning. Only a run without learning gives a small saved failure.
     pub(crate) fn pair_to_repeat(&self) -> Option<&Vec<String>> {
-        let (_, finding) = self.learning.finding.as_ref()?;
-        finding.operations.iter().all(|name| self.api_writes.contains(name)).then_some(&finding.operations)
+        let (_, finding) = self.api.learning.finding.as_ref()?;
+        finding.operations.iter().all(|name| self.api.writes.contains(name)).then_some(&finding.operations)
     }
 
     /// A wrong fix may leave the bug to another partner of the same operation, or to another fault.
     fn prefer_operations_of(&mut self, saved: &Case) {
         let names = [saved.pairs().concat(), saved.broken_operations()].concat();
-        self.api_pairs.sort_by_key(|pair| !pair.operations.iter().any(|name| names.contains(name)));
-        self.api_writes.sort_by_key(|name| !names.contains(name));
+        self.api.pairs.sort_by_key(|pair| !pair.operations.iter().any(|name| names.contains(name)));
+        self.api.writes.sort_by_key(|name| !names.contains(name));
     }
 }

@@ -49,10 +49,10 @@ impl BasePlan {
             (EffectivePlan::document(&written.borrow()), BTreeMap::from_iter(plan.settings.texts()));
         document
             .edit_strings(&mut |setting, _, text| texts.get(setting).into_iter().for_each(|it| text.clone_from(it)));
-        REGISTRY.make_paths_relative(&mut document, &self.file);
+        REGISTRY.make_paths_relative(&mut document, &self.source.file);
         document.remove("faults.optional");
         document.set("faults.required", "true")?;
-        if self.is_traced && !found_with.is_empty() {
+        if self.testbed.is_traced && !found_with.is_empty() {
             document.set(versions::SETTING, &found_with.literal())?;
         }
         match plan.extensions.get::<ApiSettings>() {
@@ -64,7 +64,7 @@ impl BasePlan {
     /// Whether a case changes more than the length and the rate of the plan's load.
     fn is_disturbed(&self, case: &Case) -> bool {
         let has_schedule = case.thread_order.is_some() || case.test_hold.is_some();
-        let has_settings = case.drawn_settings().any(|(key, _)| key != self.rate_setting);
+        let has_settings = case.drawn_settings().any(|(key, _)| key != self.load.rate_setting);
         !case.faults.is_empty() || has_schedule || has_settings
     }
 
@@ -73,9 +73,9 @@ impl BasePlan {
             return document.set("faults.at", &case.faults_toml());
         }
         // A steady load ends with its moves, so this is only a limit.
-        if self.has_steady_load {
-            let recoveries_ms = (1 + case.sequence.len() as u64) * self.recovery_timeout_ms;
-            let limit_ms = case.limit_of_moves_ms() + recoveries_ms + self.recover_ms;
+        if self.load.is_steady {
+            let recoveries_ms = (1 + case.sequence.len() as u64) * self.times.recovery_timeout_ms;
+            let limit_ms = case.limit_of_moves_ms() + recoveries_ms + self.times.recover_ms;
             document.set(LOAD, &format!("{}s", limit_ms.div_ceil(1000)))?;
         }
         document.set("faults.moves", &case.moves_toml())
@@ -93,12 +93,12 @@ impl BasePlan {
             if case.has_moves() {
                 // They skip operations, so it cannot be measured.
                 document.remove(ERROR_SHARE);
-            } else if self.has_load && !self.has_api && self.is_disturbed(case) {
+            } else if self.load.has_clients && !self.api.is_tested && self.is_disturbed(case) {
                 // Drawn faults, latencies, timeouts and holds make the operations of a sound system fail.
                 document.set(ERROR_SHARE, "100%")?;
             }
-            self.common.iter().try_for_each(|(key, value)| document.set(key, value))?;
-            document.set("faults.recover", &format!("{}ms", self.recover_ms))?;
+            self.source.common.iter().try_for_each(|(key, value)| document.set(key, value))?;
+            document.set("faults.recover", &format!("{}ms", self.times.recover_ms))?;
             self.set_faults(case, document)?;
             case.settings.iter().try_for_each(|(key, value)| document.set(key, &as_setting(key, value)))?;
             let of_order = case.thread_order.iter().flat_map(DrawnOrder::settings);
@@ -123,7 +123,12 @@ impl BasePlan {
             finish(document);
             Ok(())
         };
-        let source = PlanSource { name: &self.file, text: &self.text, set: &self.set, seed: Some(case.seed) };
+        let source = PlanSource {
+            name: &self.source.file,
+            text: &self.source.text,
+            set: &self.source.set,
+            seed: Some(case.seed),
+        };
         REGISTRY.read_plan_with(&source, &edit, &[])
     }
 }

@@ -37,7 +37,7 @@ impl PlannedRestarts {
         let version = self.upgrades.first()?.new_version()?;
         let reason = format!("the upgrade to `{version}` is left out; add `rolling-restart` to `explore.faults`");
         (!kinds.contains(&&ROLLING_RESTART))
-            .then(|| Untested::new(UntestedKind::UnusedFault, ROLLING_RESTART.name, reason))
+            .then(|| Untested::new(UntestedKind::UnusedFault, ROLLING_RESTART.name(), reason))
     }
 }
 

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use crate::coverage::services::part_name;
-use crate::space::BasePlan;
+use crate::space::PlanNodes;
 
 /// The role of each node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RoleNames(BTreeMap<String, String>);
 
 impl RoleNames {
-    pub(crate) fn from_plan(plan: &BasePlan) -> RoleNames {
-        RoleNames(plan.roles.clone())
+    pub(crate) fn from_nodes(nodes: &PlanNodes) -> RoleNames {
+        RoleNames(nodes.roles.clone())
     }
 
     /// Its role, and also its own name if others have that role.

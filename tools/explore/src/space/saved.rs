@@ -102,7 +102,7 @@ fn add_move(case: &mut Case, entry: &Table<'_>, literals: &BTreeMap<String, Stri
 fn step(table: &Table<'_>, faults: &mut Vec<DrawnFault>, literals: &BTreeMap<String, String>) -> Option<DrawnStep> {
     let literal = |key: &str| literals.get(&format!("{}.{key}", table.path()));
     if let Some(kind) = table.get::<String>("heal") {
-        let is_meant = |it: &DrawnFault| it.kind.name == kind && it.options.get("target") == literal("target");
+        let is_meant = |it: &DrawnFault| it.kind.name() == kind && it.options.get("target") == literal("target");
         faults.iter().rposition(is_meant).map(DrawnStep::Heal)
     } else if let Some(event) = table.get("wait") {
         let options = ["count", "target"].into_iter().filter_map(|key| Some((key.into(), literal(key)?.clone())));

@@ -20,9 +20,9 @@ impl BasePlan {
 
     /// Whether this release or an earlier one has written `stored` for the same plan.
     pub(crate) fn has_description(&self, stored: &str) -> Result<bool, Diagnostics> {
-        let mut current = Document::parse(&self.file, &self.render(&Case::default())?)?;
+        let mut current = Document::parse(&self.source.file, &self.render(&Case::default())?)?;
         let Some((header, plan)) = stored.split_once('\n') else { return Ok(false) };
-        let Ok(mut stored) = Document::parse(&self.file, plan) else { return Ok(false) };
+        let Ok(mut stored) = Document::parse(&self.source.file, plan) else { return Ok(false) };
         // It changes no run, so a search may go on with more in it.
         stored.remove("untested");
         current.remove("untested");
@@ -37,13 +37,13 @@ impl BasePlan {
 
     /// The first line, as it was with this version of the default failure model.
     fn header(&self, version: u32) -> String {
-        let mut kinds = self.kinds.clone();
+        let mut kinds = self.faults.kinds.clone();
         kinds.retain(|kind| kind.since <= version);
         if version < SERVICES_SINCE {
-            kinds.retain(|kind| !self.only_between_services.contains(kind));
+            kinds.retain(|kind| !self.faults.only_between_services.contains(kind));
         }
-        let names = Vec::from_iter(kinds.iter().map(|kind| kind.name));
-        format!("# {:?}", (names, &self.targets, self.min_gap_ms, &self.ranges))
+        let names = Vec::from_iter(kinds.iter().map(|kind| kind.name()));
+        format!("# {:?}", (names, &self.nodes.targets, self.faults.min_gap_ms, &self.ranges))
     }
 }
 

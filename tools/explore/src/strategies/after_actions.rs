@@ -27,8 +27,8 @@ struct AfterActions;
 impl Strategy for AfterActions {
     fn draw(&self, context: &mut DrawContext<'_>, rng: &mut Rng) -> Option<Case> {
         let plan = context.plan;
-        let crashes = Vec::from_iter(plan.kinds.iter().copied().filter(|kind| kind.is_crash()));
-        let mut nodes = Vec::from_iter(plan.actions.keys().cloned());
+        let crashes = Vec::from_iter(plan.faults.kinds.iter().copied().filter(|kind| kind.is_crash()));
+        let mut nodes = Vec::from_iter(plan.nodes.actions.keys().cloned());
         // Replicas have a move for this.
         let groups = context.coverage.replica_groups(plan);
         nodes.retain(|node| !groups.iter().any(|group| group.contains(node)));
@@ -36,7 +36,7 @@ impl Strategy for AfterActions {
             return None;
         }
         // A series keeps that gap only within its round.
-        let rounds = if plan.min_gap_ms.is_some() { 1 } else { context.rounds };
+        let rounds = if plan.faults.min_gap_ms.is_some() { 1 } else { context.rounds };
         let mut source = SeriesDraw::new(plan, context.coverage, Seed(rng.next_u64()));
         let mut case = Case::default();
         for round in 0..rounds {
@@ -47,11 +47,11 @@ impl Strategy for AfterActions {
                 ..source.series(vec![&ACTION])
             };
             for fault in source.faults(&series) {
-                case.faults.push(DrawnFault { at_ms: round * plan.load_ms + fault.at_ms, ..fault });
+                case.faults.push(DrawnFault { at_ms: round * plan.times.load_ms + fault.at_ms, ..fault });
             }
         }
         if rounds > 1 {
-            case.set_load_ms(rounds * plan.load_ms);
+            case.set_load_ms(rounds * plan.times.load_ms);
         }
         Some(context.complete(case, SETTINGS, rng))
     }

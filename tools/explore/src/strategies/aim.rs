@@ -14,7 +14,7 @@ use crate::coverage::crash_points::Witness;
 use crate::drawing::DrawContext;
 use crate::drawing::failpoints::{fault_at, further_faults};
 use crate::kinds::KILL_PROCESS;
-use crate::space::BasePlan;
+use crate::space::{BasePlan, PlanTimes};
 use crate::strategies::{Strategy, StrategyKind, Weights};
 
 pub(super) const AIM: StrategyKind = StrategyKind {
@@ -66,16 +66,21 @@ pub(super) fn case_at(
     let event_ms = occurrence.at_ms.unwrap_or(0);
     let target = aimed_fault(plan, &case, point, occurrence, rng)?;
     if case.takes_shortcuts && case.load_ms().is_some() {
-        end_with_round(plan, &mut case, event_ms);
+        end_with_round(&plan.times, &mut case, event_ms);
     }
-    let load_ms = case.load_ms().unwrap_or(plan.load_ms);
-    let needed_ms = event_ms + 1 + target.lasts_ms + plan.recover_ms;
+    let load_ms = case.load_ms().unwrap_or(plan.times.load_ms);
+    let needed_ms = event_ms + 1 + target.lasts_ms + plan.times.recover_ms;
     if needed_ms > load_ms {
         case.set_load_ms(needed_ms.next_multiple_of(1000));
     }
     points.count_try(point);
-    if plan.min_gap_ms.is_none() && is_in_load && !target.kind.is_exclusive() && rng.chance(0.75) {
-        case.faults.extend(further_faults(plan, points, event_ms + 2..=load_ms.saturating_sub(plan.recover_ms), rng));
+    if plan.faults.min_gap_ms.is_none() && is_in_load && !target.kind.is_exclusive() && rng.chance(0.75) {
+        case.faults.extend(further_faults(
+            plan,
+            points,
+            event_ms + 2..=load_ms.saturating_sub(plan.times.recover_ms),
+            rng,
+        ));
     }
     case.faults.push(target);
     case.sort_faults();
@@ -109,13 +114,13 @@ fn aimed_fault(
 }
 
 /// Ends the run with the round of its event, whether its witness had more load or less.
-fn end_with_round(plan: &BasePlan, case: &mut Case, event_ms: u64) {
-    let round_end_ms = (event_ms + 1).next_multiple_of(plan.load_ms);
+fn end_with_round(times: &PlanTimes, case: &mut Case, event_ms: u64) {
+    let round_end_ms = (event_ms + 1).next_multiple_of(times.load_ms);
     // A fault waits for its event only while it would still end in time.
     let end_ms =
         |fault: &DrawnFault| fault.end_ms().max(fault.trigger.as_ref().map_or(0, |_| event_ms + 1 + fault.lasts_ms));
     let last_end_ms = case.faults.iter().map(end_ms).max().unwrap_or(0);
-    case.set_load_ms(round_end_ms.max(last_end_ms + plan.recover_ms));
+    case.set_load_ms(round_end_ms.max(last_end_ms + times.recover_ms));
 }
 
 #[cfg(test)]

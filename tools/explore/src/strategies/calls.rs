@@ -73,7 +73,7 @@ impl Strategy for Calls {
         frequent.truncate(MAX_FAULTS);
         let mut taken = BTreeSet::new();
         rare.retain(|target| taken.insert(target.profile.call.clone()));
-        rare.truncate(if plan.min_gap_ms.is_some() { 1 } else { MAX_RARE_FAULTS });
+        rare.truncate(if plan.faults.min_gap_ms.is_some() { 1 } else { MAX_RARE_FAULTS });
         let are_frequent = urgency(&frequent) > urgency(&rare);
         let targets = if are_frequent { frequent } else { rare };
         let variation = if targets.first()?.tries > 1 { Variation::Share(0.5) } else { Variation::Never };
@@ -129,7 +129,7 @@ fn urgency(targets: &[CallTarget<'_>]) -> f64 {
 
 /// One fault after another, for calls that come all the time.
 fn in_turn(targets: &[CallTarget<'_>], plan: &BasePlan, rounds: u64, rng: &mut Rng) -> Case {
-    let end_ms = rounds * plan.load_ms - plan.recover_ms;
+    let end_ms = rounds * plan.times.load_ms - plan.times.recover_ms;
     let mut case = Case::default();
     let mut free_from_ms = 0;
     for target in targets {
@@ -139,7 +139,7 @@ fn in_turn(targets: &[CallTarget<'_>], plan: &BasePlan, rounds: u64, rng: &mut R
             Some(last) => {
                 let gap_ms =
                     if last.kind.restarts || target.kind.restarts { RESTART_GAP_MS } else { rng.within(GAP_MS) };
-                free_from_ms + gap_ms.max(plan.min_gap_ms.unwrap_or(0))
+                free_from_ms + gap_ms.max(plan.faults.min_gap_ms.unwrap_or(0))
             }
         };
         if at_ms + wait_ms > end_ms && !case.faults.is_empty() {
@@ -150,12 +150,12 @@ fn in_turn(targets: &[CallTarget<'_>], plan: &BasePlan, rounds: u64, rng: &mut R
         free_from_ms = fault.end_ms() + if waits_for_event { wait_ms } else { 0 };
         case.faults.push(fault);
         // Its call may be late, and the next fault would then come too soon.
-        if waits_for_event && plan.min_gap_ms.is_some() {
+        if waits_for_event && plan.faults.min_gap_ms.is_some() {
             break;
         }
     }
     if rounds > 1 {
-        case.set_load_ms((free_from_ms + plan.recover_ms).next_multiple_of(1000));
+        case.set_load_ms((free_from_ms + plan.times.recover_ms).next_multiple_of(1000));
     }
     case
 }
@@ -164,29 +164,29 @@ fn in_turn(targets: &[CallTarget<'_>], plan: &BasePlan, rounds: u64, rng: &mut R
 /// reach from a tenth of that to all of it. Where a late commit lands is a matter of chance, so it takes many.
 fn late_commits(target: &CallTarget<'_>, plan: &BasePlan, rng: &mut Rng) -> Case {
     let mut case = Case::default();
-    let wait_ms = target.profile.wait_ms.clamp(MIN_WAIT_MS, plan.timeout_ms.max(MIN_WAIT_MS));
+    let wait_ms = target.profile.wait_ms.clamp(MIN_WAIT_MS, plan.times.timeout_ms.max(MIN_WAIT_MS));
     let mut at_ms = rng.within(GAP_MS);
     for _ in 0..LATE_COMMITS {
-        let longest_ms = plan.timeout_ms >> rng.below(3);
+        let longest_ms = plan.times.timeout_ms >> rng.below(3);
         let delay_ms = rng.within(longest_ms * 2 / 5..=longest_ms).max(1);
         let mut fault = target.fault(at_ms, wait_ms, u64::MAX, rng);
         fault.options.insert("delay".into(), format!("{delay_ms}ms").literal());
         fault.options.insert("limit".into(), LATE_COMMITS_AT_ONCE.to_string());
         fault.lasts_ms = wait_ms + delay_ms;
-        at_ms = fault.end_ms() + rng.within(GAP_MS).max(plan.min_gap_ms.unwrap_or(0));
+        at_ms = fault.end_ms() + rng.within(GAP_MS).max(plan.faults.min_gap_ms.unwrap_or(0));
         case.faults.push(fault);
     }
-    case.set_load_ms((at_ms + plan.recover_ms).next_multiple_of(1000));
+    case.set_load_ms((at_ms + plan.times.recover_ms).next_multiple_of(1000));
     case
 }
 
 /// Faults that wait through the whole load, each for another call. A test may make its calls only once.
 fn all_waiting(targets: &[CallTarget<'_>], plan: &BasePlan, rng: &mut Rng) -> Case {
     let mut case = Case::default();
-    let mut end_ms = plan.load_ms - plan.recover_ms;
-    if plan.has_steady_load {
-        end_ms = plan.load_ms;
-        case.set_load_ms(end_ms + plan.recover_ms);
+    let mut end_ms = plan.times.load_ms - plan.times.recover_ms;
+    if plan.load.is_steady {
+        end_ms = plan.times.load_ms;
+        case.set_load_ms(end_ms + plan.times.recover_ms);
     }
     case.faults = targets.iter().map(|target| target.fault(0, end_ms, end_ms, rng)).collect();
     case

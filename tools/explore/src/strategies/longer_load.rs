@@ -33,7 +33,7 @@ impl Strategy for LongerLoad {
             return None;
         }
         let plan = context.plan;
-        let recover_ms = plan.timeout_under_load_ms? + SAMPLE_MS;
+        let recover_ms = plan.times.timeout_under_load_ms? + SAMPLE_MS;
         let cases = context.coverage.unrecovered.iter().map(|earlier| prolonged(earlier, plan, recover_ms));
         cases.filter(|case| plan.render(case).is_ok()).nth(self.draws)
     }

@@ -96,8 +96,8 @@ pub(crate) struct Weights {
 
 impl Weights {
     pub(crate) fn for_plan(&self, plan: &BasePlan) -> f64 {
-        match plan.node_count {
-            _ if !plan.applications.is_empty() => self.application,
+        match plan.nodes.count {
+            _ if !plan.nodes.applications.is_empty() => self.application,
             1 => self.one_node,
             _ => self.cluster,
         }
@@ -119,7 +119,7 @@ impl StrategyId {
     }
 
     pub(crate) fn suits(self, plan: &BasePlan) -> bool {
-        !plan.has_recording || FOR_RECORDINGS.contains(&self.kind().name)
+        !plan.api.has_recording || FOR_RECORDINGS.contains(&self.kind().name)
     }
 
     fn find(name: &str) -> Option<StrategyId> {

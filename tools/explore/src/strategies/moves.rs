@@ -80,7 +80,7 @@ impl Strategy for Moves {
         if !case.has_moves() {
             self.add_move(&MoveScope { count: 1, ..scope }, &mut case, rng);
         }
-        if scope.plan.is_traced {
+        if scope.plan.testbed.is_traced {
             case.set_failover_ms(scope.coverage.failovers.longest_outage_ms(scope.plan));
         }
         case.has_moves().then(|| complete(case, context, VARIATION, rng))
@@ -89,7 +89,7 @@ impl Strategy for Moves {
     /// The other strategies need the time of a failover too. And the second case leaves few kinds untried.
     fn is_urgent(&self, context: &DrawContext<'_>) -> bool {
         let plan = context.plan;
-        let has_own_start = plan.saved_case.is_some() || !plan.applications.is_empty() || plan.has_api;
+        let has_own_start = plan.saved_case.is_some() || !plan.nodes.applications.is_empty() || plan.api.is_tested;
         self.cases < 2 && !has_own_start && context.coverage.expects_failover(plan)
     }
 
@@ -126,7 +126,7 @@ impl Moves {
 /// Whether the first case has taken the nodes away in turn, and the writes have stopped for good each time.
 fn needs_every_node(scope: &MoveScope<'_>) -> bool {
     let MoveScope { plan, coverage, .. } = scope;
-    !plan.has_leader
+    !plan.nodes.has_leader
         && !coverage.moves.has_move_without_timeout
         && coverage.failovers.longest_without_failover_ms().is_some_and(|ms| ms >= MAX_FAILOVER_MS)
 }
@@ -159,8 +159,8 @@ fn in_turn<'a, T>(all: &'a [T], usage: impl Fn(&T) -> (u64, u64), rng: &mut Rng)
 /// sooner than silence, so both are measured.
 fn add_first_failovers(scope: &MoveScope<'_>, case: &mut Case, rng: &mut Rng) {
     let plan = scope.plan;
-    let limit_ms = if plan.is_traced && plan.has_load { MAX_FAILOVER_MS } else { plan.load_ms };
-    let knows_leader = plan.has_leader && plan.may_hit_all();
+    let limit_ms = if plan.testbed.is_traced && plan.load.has_clients { MAX_FAILOVER_MS } else { plan.times.load_ms };
+    let knows_leader = plan.nodes.has_leader && plan.nodes.may_hit_all();
     let candidates = scope.replicas.iter().take(if knows_leader { 2 } else { MAX_LEADER_CANDIDATES });
     for (index, node) in candidates.enumerate() {
         let mut builder = MoveBuilder::new(scope, case, |_| Some(()), rng);
@@ -190,22 +190,22 @@ fn complete(case: Case, context: &DrawContext<'_>, variation: Variation, rng: &m
         }
     }
     let is_free = |setting: &str| plan.ranges.iter().all(|(varied, _)| varied != setting);
-    if is_free(plan.rate_setting) {
-        case.settings.extend(rate(plan).map(|rate| (plan.rate_setting.into(), rate)));
+    if is_free(plan.load.rate_setting) {
+        case.settings.extend(rate(plan).map(|rate| (plan.load.rate_setting.into(), rate)));
     }
     let mut suggest = |setting: &str, value: String| _ = case.settings.entry(setting.into()).or_insert(value);
-    if plan.workload.can_vary_size && plan.workload.keys > Some(MAX_REGISTERS) {
+    if plan.load.workload.can_vary_size && plan.load.workload.keys > Some(MAX_REGISTERS) {
         suggest("workload.keys", MAX_REGISTERS.to_string());
     }
-    if plan.workload.can_spread && !plan.needs_convergence {
+    if plan.load.workload.can_spread && !plan.load.needs_convergence {
         suggest("client.target", "any".into());
     }
-    let may_set_processes = |count: usize| count > PROCESSES || plan.workload.can_spread;
-    if plan.workload.cheap_processes.is_some_and(may_set_processes) && plan.node_count <= PROCESSES {
+    let may_set_processes = |count: usize| count > PROCESSES || plan.load.workload.can_spread;
+    if plan.load.workload.cheap_processes.is_some_and(may_set_processes) && plan.nodes.count <= PROCESSES {
         suggest("client.processes", PROCESSES.to_string());
     }
-    if plan.workload.can_skip && plan.has_steady_load {
-        if plan.warmup_ms > MAX_WARMUP_MS {
+    if plan.load.workload.can_skip && plan.load.is_steady {
+        if plan.times.warmup_ms > MAX_WARMUP_MS {
             suggest("phases.warmup", format!("{MAX_WARMUP_MS}ms"));
         }
         case.set_recover_ms(RECOVER_MS);
@@ -215,10 +215,10 @@ fn complete(case: Case, context: &DrawContext<'_>, variation: Variation, rng: &m
 
 /// `None` for the plan's own.
 fn rate(plan: &BasePlan) -> Option<String> {
-    let is_constant = plan.rate_setting == "load.rate" && plan.has_steady_load;
-    if is_constant && plan.is_traced && plan.workload.can_skip && plan.applications.is_empty() {
+    let is_constant = plan.load.rate_setting == "load.rate" && plan.load.is_steady;
+    if is_constant && plan.testbed.is_traced && plan.load.workload.can_skip && plan.nodes.applications.is_empty() {
         Some(RATE.into())
     } else {
-        plan.lower_rates.last().cloned()
+        plan.load.lower_rates.last().cloned()
     }
 }

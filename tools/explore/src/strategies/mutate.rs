@@ -40,7 +40,7 @@ fn mutate(plan: &BasePlan, coverage: &Coverage, rng: &mut Rng) -> Option<Case> {
     let entries = coverage.corpus.entries();
     let mut kinds = coverage.possible_kinds(plan);
     kinds.retain(|kind| kind.overlap == Overlap::Any && !kind.is_destructive());
-    if entries.is_empty() || kinds.is_empty() || plan.min_gap_ms.is_some() {
+    if entries.is_empty() || kinds.is_empty() || plan.faults.min_gap_ms.is_some() {
         return None;
     }
     // What was reached late is hard to reach, and has had the fewest mutations.
@@ -62,11 +62,11 @@ fn mutate(plan: &BasePlan, coverage: &Coverage, rng: &mut Rng) -> Option<Case> {
     case.faults
         .extend(faults.into_iter().map(|fault| DrawnFault { at_ms: start_ms + fault.at_ms - first_ms, ..fault }));
     case.sort_faults();
-    let needed_ms = case.faults.iter().map(DrawnFault::end_ms).max()? + plan.recover_ms;
-    if !plan.has_steady_load {
-        return (needed_ms <= plan.load_ms).then_some(case);
+    let needed_ms = case.faults.iter().map(DrawnFault::end_ms).max()? + plan.times.recover_ms;
+    if !plan.load.is_steady {
+        return (needed_ms <= plan.times.load_ms).then_some(case);
     }
-    case.set_load_ms(needed_ms.max(plan.load_ms));
+    case.set_load_ms(needed_ms.max(plan.times.load_ms));
     case.records_functions = plan.records_functions() && rng.chance(0.3);
     Some(case)
 }

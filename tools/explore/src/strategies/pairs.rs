@@ -9,7 +9,7 @@ use crate::case::Case;
 use crate::coverage::{Coverage, Novelty};
 use crate::drawing::DrawContext;
 use crate::drawing::settings::{SettingsPolicy, Variation};
-use crate::space::BasePlan;
+use crate::space::{BasePlan, PlanApi};
 use crate::strategies::{Strategy, StrategyKind, Weights};
 
 pub(super) const PAIRS: StrategyKind = StrategyKind {
@@ -82,12 +82,12 @@ impl Pairs {
         open.sort_by_cached_key(|(index, pair)| {
             let tries = self.tries_of(pair, context);
             // A recording has few timings for each pair, so a second try seldom shows more.
-            let round = if plan.has_recording { tries } else { 0 };
+            let round = if plan.api.has_recording { tries } else { 0 };
             (!self.is_due(pair, context), round, (index + RETRY_OFFSET) * (1 + tries * (RETRY_FACTOR - 1)))
         });
         // A short first run brings the first findings sooner.
         open.truncate(if self.tries.is_empty() { PAIRS_PER_BOOT } else { usize::MAX }.min(pairs_per_run(plan)));
-        if !plan.has_recording {
+        if !plan.api.has_recording {
             return open.into_iter().map(|(_, pair)| pair.operations.clone()).collect();
         }
         // A run sends its pairs in the order of the recording, so the others would keep urgent ones waiting.
@@ -95,7 +95,7 @@ impl Pairs {
         let first_round = open.first().map(|(_, pair)| round_of(pair));
         open.retain(|(_, pair)| Some(round_of(pair)) == first_round);
         if open.len() > PAIRS_PER_BOOT {
-            end_before_repeats(&mut open, plan);
+            end_before_repeats(&mut open, &plan.api);
         }
         // A pair that is named twice gets further timings.
         let named = |pair: &RequestPair| vec![pair.operations.clone(); 1 + self.tries_of(pair, context).min(1)];
@@ -107,17 +107,17 @@ impl Pairs {
     }
 
     fn tries_of(&self, pair: &RequestPair, DrawContext { plan, coverage, .. }: &DrawContext<'_>) -> usize {
-        let while_learning = usize::from(plan.learning.pairs.contains(&pair.operations));
+        let while_learning = usize::from(plan.api.learning.pairs.contains(&pair.operations));
         // The run that has ended its test may have been interrupted later.
-        let has_end = plan.has_recording && coverage.api_ledger.end_of(&pair.test()).is_some();
+        let has_end = plan.api.has_recording && coverage.api_ledger.end_of(&pair.test()).is_some();
         while_learning + self.tries.get(&pair.operations).copied().unwrap_or(0).max(has_end.into())
     }
 }
 
 /// Each operation of a suite gets its urgent pairs before any gets them again for another test.
-fn end_before_repeats(chosen: &mut Vec<(usize, &RequestPair)>, plan: &BasePlan) {
+fn end_before_repeats(chosen: &mut Vec<(usize, &RequestPair)>, api: &PlanApi) {
     let mut groups = BTreeSet::new();
-    let first_ones = plan.api_pairs.iter().take_while(|pair| pair.is_urgent && groups.insert(&pair.group)).count();
+    let first_ones = api.pairs.iter().take_while(|pair| pair.is_urgent && groups.insert(&pair.group)).count();
     if chosen.iter().all(|(_, pair)| pair.is_urgent) && chosen[0].0 < first_ones {
         chosen.retain(|(index, _)| *index < first_ones);
     }
@@ -125,28 +125,28 @@ fn end_before_repeats(chosen: &mut Vec<(usize, &RequestPair)>, plan: &BasePlan) 
 
 /// The possible pairs whose group has shown no bug, each with its index.
 pub(crate) fn open_pairs<'a>(plan: &'a BasePlan, coverage: &Coverage) -> Vec<(usize, &'a RequestPair)> {
-    let all = &plan.api_pairs;
+    let all = &plan.api.pairs;
     let failed = all.iter().filter(|pair| coverage.failed_pairs.contains(&pair.operations));
     let failed_groups = BTreeSet::from_iter(failed.map(|pair| &pair.group));
     let is_open = |pair: &RequestPair| match coverage.api_ledger.end_of(&pair.test()) {
-        Some(TestEnd::Impossible) if plan.has_recording => false,
+        Some(TestEnd::Impossible) if plan.api.has_recording => false,
         // No recorded write goes without a race because another has failed.
-        None if plan.has_recording && pair.is_urgent => true,
+        None if plan.api.has_recording && pair.is_urgent => true,
         _ => !failed_groups.contains(&pair.group),
     };
     let mut open = Vec::from_iter(all.iter().enumerate().filter(|(_, pair)| is_open(pair)));
-    if open.is_empty() && plan.has_recording {
+    if open.is_empty() && plan.api.has_recording {
         open.extend(all.iter().enumerate());
     }
     open
 }
 
 fn pairs_per_run(plan: &BasePlan) -> usize {
-    if plan.starts_anew {
+    if plan.api.starts_anew {
         1
-    } else if plan.has_recording {
-        PAIRS_PER_REPLAY.max(plan.api_writes.len() / WRITES_PER_PAIR)
-    } else if plan.is_attached {
+    } else if plan.api.has_recording {
+        PAIRS_PER_REPLAY.max(plan.api.writes.len() / WRITES_PER_PAIR)
+    } else if plan.testbed.is_attached {
         PAIRS_WITHOUT_BOOT
     } else {
         PAIRS_PER_BOOT
@@ -157,10 +157,10 @@ fn pairs_per_run(plan: &BasePlan) -> usize {
 pub(super) fn without_operations(context: &DrawContext<'_>, rng: &mut Rng) -> Case {
     let mut case = context.complete(Case::default(), SETTINGS, rng);
     case.takes_shortcuts = false;
-    if !context.plan.has_recording {
+    if !context.plan.api.has_recording {
         case.set_load_ms(MAX_LOAD_MS);
     }
-    if context.plan.is_traced {
+    if context.plan.testbed.is_traced {
         case.settings.insert("virtual.threads".into(), "drawn".into());
     }
     case
@@ -179,13 +179,13 @@ mod tests {
             let mut pair = RequestPair::default();
             pair.operations = vec![number.to_string()];
             pair.is_urgent = true;
-            plan.api_pairs.push(pair);
+            plan.api.pairs.push(pair);
         }
         let mut finding = api_workload::ApiFinding::default();
         finding.operations = vec!["1".into()];
-        plan.api_writes.push("1".into());
-        plan.learning.finding = Some(("run".into(), finding));
-        plan.learning.pairs.insert(vec!["0".into()]);
+        plan.api.writes.push("1".into());
+        plan.api.learning.finding = Some(("run".into(), finding));
+        plan.api.learning.pairs.insert(vec!["0".into()]);
         let coverage = &mut Coverage::default();
         let mut context = DrawContext { plan: &plan, coverage, seed: 1, rounds: 1, moves: 1, is_resumed: false };
         let mut strategy = Pairs::default();
@@ -205,7 +205,7 @@ mod tests {
             let mut pair = RequestPair::default();
             pair.operations = vec![number.to_string()];
             pair.group = (number % 2).to_string();
-            plan.api_pairs.push(pair);
+            plan.api.pairs.push(pair);
         }
         let mut strategy = Pairs::default();
         let mut draw = |coverage: &mut Coverage| {

@@ -60,25 +60,25 @@ impl Strategy for Races {
 /// A case without settings; `None` if no thread can be held.
 fn draw_holds(plan: &BasePlan, coverage: &Coverage, rounds: u64, rng: &mut Rng) -> Option<Case> {
     let places = &coverage.functions;
-    if !plan.allows(&HOLD) || !places.can_hold() || plan.min_gap_ms.is_some() {
+    if !plan.allows(&HOLD) || !places.can_hold() || plan.faults.min_gap_ms.is_some() {
         return None;
     }
-    let operations = (places.operations_per_second * plan.load_ms / 1000).max(1);
-    let is_long = plan.has_steady_load && plan.is_traced && !places.modules.is_empty();
+    let operations = (places.operations_per_second * plan.times.load_ms / 1000).max(1);
+    let is_long = plan.load.is_steady && plan.testbed.is_traced && !places.modules.is_empty();
     let rounds =
         if is_long { rounds.max(OPERATIONS_PER_RUN.div_ceil(operations).min(MAX_EXTRA_ROUNDS)) } else { rounds };
     // The load ends soon after the last hold.
     let affordable_ms = coverage.rates.affordable_ms(plan).max(MIN_HOLDS_PER_RUN * MAX_HOLD_MS);
-    let end_ms = (rounds * plan.load_ms - plan.recover_ms).min(affordable_ms);
+    let end_ms = (rounds * plan.times.load_ms - plan.times.recover_ms).min(affordable_ms);
     let lasts_ms = (end_ms / MIN_HOLDS_PER_RUN).clamp(1, MAX_HOLD_MS);
-    let has_actions = plan.allows(&ACTION) && !plan.actions.is_empty() && rng.chance(0.5);
+    let has_actions = plan.allows(&ACTION) && !plan.nodes.actions.is_empty() && rng.chance(0.5);
     let mut case = Case::default();
     for at_ms in (0..end_ms / lasts_ms).map(|index| index * lasts_ms) {
-        let node = rng.pick(&plan.targets).as_str();
-        let target = if plan.may_hit_all() { "all" } else { node };
+        let node = rng.pick(&plan.nodes.targets).as_str();
+        let target = if plan.nodes.may_hit_all() { "all" } else { node };
         let mut hold = DrawnFault::new(&HOLD, at_ms, lasts_ms);
         hold.options.insert("target".into(), target.to_string().literal());
-        if plan.workload.has_bursts && rng.chance(HANDOVER_SHARE) {
+        if plan.load.workload.has_bursts && rng.chance(HANDOVER_SHARE) {
             holds::hand_over_locks(&mut hold);
         } else {
             holds::aim(places, &mut hold, &case.faults, rng);
@@ -86,12 +86,12 @@ fn draw_holds(plan: &BasePlan, coverage: &Coverage, rounds: u64, rng: &mut Rng) 
         case.faults.push(hold);
         if has_actions {
             let mut action = DrawnFault::new(&ACTION, at_ms + lasts_ms / 4, lasts_ms / 2);
-            action.options = actions::options(plan, node, rng.next_u64(), rng);
+            action.options = actions::options(&plan.nodes, node, rng.next_u64(), rng);
             case.faults.push(action);
         }
     }
     if rounds > 1 {
-        case.set_load_ms(rounds * plan.load_ms);
+        case.set_load_ms(rounds * plan.times.load_ms);
     }
     Some(case)
 }

@@ -45,18 +45,18 @@ impl Strategy for RequestCalls {
             return None;
         }
         let tries = |name: &String| self.tries.get(name).copied().unwrap_or(0);
-        let mut open = Vec::from_iter(plan.api_writes.iter().enumerate());
+        let mut open = Vec::from_iter(plan.api.writes.iter().enumerate());
         open.retain(|(_, name)| !context.coverage.failed_writes.contains(*name));
         open.sort_by_key(|(index, name)| index + tries(name) * RETRY_DISTANCE);
         let mut turns = open.into_iter().filter_map(|(_, name)| Some((name, turn(plan, &links, name, tries(name))?)));
         let (first, turn) = turns.next()?;
         let others = turns.filter(|(_, other)| *other == turn).map(|(name, _)| name);
-        let count = if plan.starts_anew { 1 } else { OPERATIONS_PER_BOOT };
+        let count = if plan.api.starts_anew { 1 } else { OPERATIONS_PER_BOOT };
         let chosen = Vec::from_iter([first].into_iter().chain(others).take(count).cloned());
 
         let mut case = context.complete(Case::default(), SETTINGS, rng);
         case.takes_shortcuts = false;
-        if !plan.has_recording {
+        if !plan.api.has_recording {
             case.set_load_ms(MAX_LOAD_MS);
         }
         case.set_broken_operations(&chosen);
@@ -77,7 +77,7 @@ impl Strategy for RequestCalls {
 /// The writes for whose calls the failure model has a fault.
 pub(crate) fn planned_writes<'a>(plan: &'a BasePlan, coverage: &Coverage) -> Vec<&'a String> {
     let links = seen_links(plan, coverage);
-    plan.api_writes.iter().filter(|name| !links.is_empty() && turn(plan, &links, name, 0).is_some()).collect()
+    plan.api.writes.iter().filter(|name| !links.is_empty() && turn(plan, &links, name, 0).is_some()).collect()
 }
 
 fn seen_links(plan: &BasePlan, coverage: &Coverage) -> Vec<Link> {
@@ -97,11 +97,12 @@ struct Turn {
 fn turn(plan: &BasePlan, links: &[Link], operation: &str, tries: usize) -> Option<Turn> {
     let nodes_to_kill = plan.nodes_to_kill(Some(operation));
     let may_kill_caller = links.iter().any(|(from, _)| nodes_to_kill.contains(from));
-    let is_allowed =
-        |name: &&str| plan.kinds.iter().any(|kind| kind.name == *name && (may_kill_caller || !kind.is_crash()));
+    let is_allowed = |name: &&str| {
+        plan.faults.kinds.iter().any(|kind| kind.name() == *name && (may_kill_caller || !kind.is_crash()))
+    };
     let mut turns = Vec::from_iter(TURNS.map(|kinds| Vec::from_iter(kinds.iter().copied().filter(is_allowed))));
     turns.retain(|kinds| !kinds.is_empty());
     let kinds = turns.swap_remove(tries.checked_rem(turns.len())?);
-    let nodes = if kinds.contains(&KILL.name) { nodes_to_kill } else { plan.targets.clone() };
+    let nodes = if kinds.contains(&KILL.name()) { nodes_to_kill } else { plan.nodes.targets.clone() };
     Some(Turn { kinds, nodes })
 }

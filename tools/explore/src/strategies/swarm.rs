@@ -71,12 +71,12 @@ impl SwarmDraw<'_> {
     fn draw(mut self, rounds: u64) -> Case {
         let mut case = Case::default();
         for round in 0..rounds {
-            self.add_round(&mut case, round * self.plan.load_ms);
+            self.add_round(&mut case, round * self.plan.times.load_ms);
         }
-        self.plan.min_gap_ms.into_iter().for_each(|min_gap_ms| keep_apart(&mut case.faults, min_gap_ms));
+        self.plan.faults.min_gap_ms.into_iter().for_each(|min_gap_ms| keep_apart(&mut case.faults, min_gap_ms));
         force_lookups(&mut case, self.plan, &self.coverage.services);
         if rounds > 1 {
-            case.set_load_ms(rounds * self.plan.load_ms);
+            case.set_load_ms(rounds * self.plan.times.load_ms);
         }
         case
     }
@@ -97,9 +97,9 @@ impl SwarmDraw<'_> {
             round.faults.extend(self.source.faults(&series));
         }
         let is_exclusive = round.faults.iter().any(|fault| fault.kind.is_exclusive());
-        let min_gap_ms = plan.min_gap_ms.max(is_exclusive.then_some(EXCLUSIVE_GAP_MS));
+        let min_gap_ms = plan.faults.min_gap_ms.max(is_exclusive.then_some(EXCLUSIVE_GAP_MS));
         if min_gap_ms.is_none() && self.source.rng.chance(0.4) {
-            let span_ms = 0..=plan.load_ms - plan.recover_ms;
+            let span_ms = 0..=plan.times.load_ms - plan.times.recover_ms;
             round.faults.extend(further_faults(plan, &self.coverage.points, span_ms, &mut self.source.rng));
         }
         round.sort_faults();
@@ -118,13 +118,13 @@ impl SwarmDraw<'_> {
         }
         let mut taken = BTreeSet::new();
         kinds.retain(|kind| kind.overlap != Overlap::OtherKinds || taken.insert(*kind));
-        let may_overlap = self.plan.min_gap_ms.is_none() && !kinds.iter().any(|kind| kind.is_exclusive());
+        let may_overlap = self.plan.faults.min_gap_ms.is_none() && !kinds.iter().any(|kind| kind.is_exclusive());
         let mut all = match may_overlap && self.source.rng.chance(0.6) {
             true => kinds.into_iter().map(|kind| self.source.series(vec![kind])).collect(),
             false => vec![self.source.series(kinds)],
         };
         model.retain(|kind| kind.causes_failover);
-        let has_elections = self.plan.has_leader && self.plan.node_count > 1 && self.plan.may_hit_all();
+        let has_elections = self.plan.nodes.has_leader && self.plan.nodes.count > 1 && self.plan.nodes.may_hit_all();
         if may_overlap && has_elections && !model.is_empty() && self.source.rng.chance(0.15) {
             let kind = self.source.kind(&model);
             all.push(Series { follows_election: true, ..self.source.series(vec![kind]) });
@@ -173,7 +173,7 @@ mod tests {
     fn every_kind_gets_its_share_of_the_runs() {
         let cases = cases("faults = ['kill', 'partition', 'clock', 'full-disk', 'duplicate', 'rolling-restart']");
         for kind in ["clock", "full-disk", "duplicate", "rolling-restart"] {
-            let runs = cases.iter().filter(|case| case.faults.iter().any(|fault| fault.kind.name == kind)).count();
+            let runs = cases.iter().filter(|case| case.faults.iter().any(|fault| fault.kind.name() == kind)).count();
             assert!(runs >= cases.len() / 6, "{kind} is in {runs} runs");
         }
     }
@@ -201,7 +201,7 @@ mod tests {
             );
             let node = |fault: &DrawnFault| fault.options.get("target").or(fault.options.get("node")).unwrap().clone();
             for fault in &case.faults {
-                assert!(["power-cut", "partition", "wipe"].contains(&fault.kind.name));
+                assert!(["power-cut", "partition", "wipe"].contains(&fault.kind.name()));
                 assert!(["\"n2\"", "\"n4\""].contains(&&*node(fault)));
             }
             let wiped: Vec<String> = case.faults.iter().filter(|it| it.kind.is_destructive()).map(node).collect();

@@ -67,7 +67,7 @@ impl Sweep {
         let mut placements = placements(plan, coverage);
         rng.shuffle(&mut placements);
         let mut draws = self.draws.clone();
-        let end_ms = rounds * plan.load_ms - plan.recover_ms;
+        let end_ms = rounds * plan.times.load_ms - plan.times.recover_ms;
         let mut case = Case::default();
         loop {
             let (next, profile) = placements
@@ -85,7 +85,7 @@ impl Sweep {
             let is_at_outage = [last, &fault].iter().any(|it| it.kind.restarts || it.lasts_ms > 2 * CHECK_GAP_MS);
             let is_check_due = is_at_outage || case.faults.len().is_multiple_of(FAULTS_PER_CHECK);
             let gap_ms = if is_check_due { CHECK_GAP_MS } else { rng.within(SHORT_GAP_MS) };
-            fault.at_ms = last.end_ms() + gap_ms.max(plan.min_gap_ms.unwrap_or(0));
+            fault.at_ms = last.end_ms() + gap_ms.max(plan.faults.min_gap_ms.unwrap_or(0));
             if fault.end_ms() > end_ms {
                 break;
             }
@@ -93,7 +93,7 @@ impl Sweep {
         }
         force_lookups(&mut case, plan, &coverage.services);
         if rounds > 1 {
-            case.set_load_ms(rounds * plan.load_ms);
+            case.set_load_ms(rounds * plan.times.load_ms);
         }
         Some(case)
     }
@@ -130,7 +130,7 @@ fn fault(
     match from {
         Some(from) => fault.put_on_link(from, node),
         None if kind.targets == Targets::Actions => {
-            fault.options = actions::options(plan, node, earlier_draws.into(), rng)
+            fault.options = actions::options(&plan.nodes, node, earlier_draws.into(), rng)
         }
         None => _ = fault.options.insert("target".into(), node.literal()),
     }

@@ -84,7 +84,7 @@ impl Strategy for TestRaces {
             case.records_functions =
                 (self.draws < RECORDING_DRAWS && !places.has_python) || rng.chance(RECORDING_SHARE);
         }
-        if context.plan.is_for_command && !self.is_only_strategy {
+        if context.plan.testbed.is_for_command && !self.is_only_strategy {
             case.set_load_ms(LOAD_MS);
             case.set_recover_ms(0);
         }

@@ -40,7 +40,7 @@ impl Strategy for Untried {
         let coverage = &*context.coverage;
         let is_light = coverage.costs.has_begun_light;
         let is_due = is_light || coverage.drawn_cases >= EARLY_CASES;
-        if !is_due || self.cases >= MAX_CASES || context.plan.has_api {
+        if !is_due || self.cases >= MAX_CASES || context.plan.api.is_tested {
             return None;
         }
         let mut possible = coverage.possible_kinds(context.plan);
@@ -71,7 +71,7 @@ fn has_untried_value(context: &DrawContext<'_>) -> bool {
 /// A case without settings, with as many of the kinds as fit into the plan's load.
 fn one_of_each(kinds: &[Kind], context: &DrawContext<'_>, rng: &mut Rng) -> Case {
     let plan = context.plan;
-    let end_ms = plan.load_ms - plan.recover_ms;
+    let end_ms = plan.times.load_ms - plan.times.recover_ms;
     let mut source = SeriesDraw::new(plan, context.coverage, Seed(rng.next_u64()));
     let mut case = Case::default();
     let mut at_ms = FIRST_FAULT_MS.min(end_ms / 2);
@@ -83,7 +83,7 @@ fn one_of_each(kinds: &[Kind], context: &DrawContext<'_>, rng: &mut Rng) -> Case
         }
         fault.at_ms = at_ms;
         fault.lasts_ms = fault.lasts_ms.min(end_ms - at_ms);
-        at_ms = fault.end_ms() + GAP_MS.max(plan.min_gap_ms.unwrap_or(0));
+        at_ms = fault.end_ms() + GAP_MS.max(plan.faults.min_gap_ms.unwrap_or(0));
         case.faults.push(fault);
     }
     force_lookups(&mut case, plan, &context.coverage.services);
@@ -94,11 +94,12 @@ fn one_of_each(kinds: &[Kind], context: &DrawContext<'_>, rng: &mut Rng) -> Case
 mod tests {
     use super::*;
     use crate::testing::{DrySearch, cluster, passed_run};
-    use crate::trial::Trial;
 
     fn cases(explore: &str) -> Vec<Case> {
         let plan = cluster(&format!("[explore]\n{explore}"));
-        DrySearch::new(plan).after(Trial { is_light: true, ..passed_run() }).cases(&UNTRIED)
+        let mut light = passed_run();
+        light.work.is_light = true;
+        DrySearch::new(plan).after(light).cases(&UNTRIED)
     }
 
     #[test]
@@ -110,7 +111,7 @@ mod tests {
     fn a_light_search_begins_with_one_fault_and_then_has_each_kind_once() {
         let cases = cases("faults = ['kill', 'partition', 'clock', 'wipe', 'pause']\nmin_gap = '10s'");
         assert_eq!(cases[0].faults.len(), 1);
-        let mut kinds = Vec::from_iter(cases.iter().flat_map(|case| &case.faults).map(|fault| fault.kind.name));
+        let mut kinds = Vec::from_iter(cases.iter().flat_map(|case| &case.faults).map(|fault| fault.kind.name()));
         kinds.sort_unstable();
         assert_eq!(kinds, ["clock", "kill", "partition", "pause", "wipe"]);
         assert!(cases.iter().flat_map(|case| case.faults.windows(2)).all(|it| it[0].end_ms() + 10_000 <= it[1].at_ms));

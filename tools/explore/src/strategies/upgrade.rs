@@ -66,10 +66,10 @@ impl Strategy for MixedVersions {
         for mut upgrade in planned_upgrades(plan)? {
             let pauses = rng.pick(&PAUSES_MS).clone();
             let pause_ms = rng.within(pauses);
-            let mixed_ms = pause_ms * plan.node_count.max(1) as u64;
+            let mixed_ms = pause_ms * plan.nodes.count.max(1) as u64;
             upgrade.at_ms += delay_ms;
             let others = other_faults(upgrade.at_ms..upgrade.at_ms + mixed_ms, context, rng);
-            if plan.has_steady_load {
+            if plan.load.is_steady {
                 // The upgrade waits while another fault holds a node down.
                 let healed_ms = others.iter().map(DrawnFault::end_ms).max().unwrap_or(upgrade.at_ms);
                 let extra_ms = mixed_ms + healed_ms - upgrade.at_ms;
@@ -90,7 +90,7 @@ impl Strategy for MixedVersions {
 }
 
 fn planned_upgrades(plan: &BasePlan) -> Option<Vec<DrawnFault>> {
-    let upgrades = &plan.restarts.upgrades;
+    let upgrades = &plan.faults.restarts.upgrades;
     (!upgrades.is_empty() && plan.allows(&ROLLING_RESTART)).then(|| upgrades.clone())
 }
 
@@ -99,7 +99,7 @@ fn other_faults(span_ms: Range<u64>, context: &DrawContext<'_>, rng: &mut Rng) -
     let plan = context.plan;
     let mut kinds = context.coverage.possible_kinds(plan);
     kinds.retain(|kind| kind.overlap == Overlap::Any && !kind.is_destructive());
-    if kinds.is_empty() || plan.min_gap_ms.is_some() {
+    if kinds.is_empty() || plan.faults.min_gap_ms.is_some() {
         return Vec::new();
     }
     let mut source = SeriesDraw::new(plan, context.coverage, Seed(rng.next_u64()));
@@ -110,7 +110,7 @@ fn other_faults(span_ms: Range<u64>, context: &DrawContext<'_>, rng: &mut Rng) -
         let start_ms = rng.within(span_ms.start..=span_ms.start.midpoint(span_ms.end));
         for mut fault in series.into_iter().take(MAX_FAULTS_PER_SERIES) {
             fault.at_ms = start_ms + fault.at_ms - first_ms;
-            if plan.beyond_quorum {
+            if plan.faults.beyond_quorum {
                 // Without `faults.max_down`, only this spares the node that is being restarted.
                 fault.options.insert("optional".into(), "true".into());
             }
@@ -129,7 +129,7 @@ fn outlast_failover(faults: &mut [DrawnFault], context: &DrawContext<'_>, rng: &
         && context.coverage.expects_failover(context.plan)
         && rng.chance(0.5)
     {
-        outage.lasts_ms = outage.lasts_ms.max(context.coverage.failovers.outage_ms(outage.kind, context.plan));
+        outage.lasts_ms = outage.lasts_ms.max(context.coverage.failovers.outage_ms(outage.kind, &context.plan.faults));
     }
 }
 
@@ -137,11 +137,11 @@ fn outlast_failover(faults: &mut [DrawnFault], context: &DrawContext<'_>, rng: &
 fn complete(faults: Vec<DrawnFault>, variation: Variation, context: &DrawContext<'_>, rng: &mut Rng) -> Case {
     let plan = context.plan;
     let mut case = Case { faults, ..Case::default() };
-    if plan.has_steady_load {
+    if plan.load.is_steady {
         let end_ms = case.faults.iter().map(DrawnFault::end_ms).max().unwrap_or(0);
-        case.set_load_ms(plan.load_ms.max(end_ms + plan.recover_ms));
+        case.set_load_ms(plan.times.load_ms.max(end_ms + plan.times.recover_ms));
     } else {
-        let end_ms = plan.load_ms - plan.recover_ms;
+        let end_ms = plan.times.load_ms - plan.times.recover_ms;
         case.faults.retain(|fault| fault.at_ms < end_ms);
         case.faults.iter_mut().for_each(|fault| fault.lasts_ms = fault.lasts_ms.min(end_ms - fault.at_ms));
     }
@@ -193,7 +193,7 @@ mod tests {
     fn an_upgrade_outside_the_failure_model_is_named() {
         let mut search = upgrade_and_rollback("explore.faults = ['kill']");
         assert_eq!(search.cases(&MIXED_VERSIONS), []);
-        let untested = search.plan.restarts.untested_upgrade(&search.plan.kinds).unwrap();
+        let untested = search.plan.faults.restarts.untested_upgrade(&search.plan.faults.kinds).unwrap();
         assert!(untested.reason.contains("the upgrade to `new` is left out"));
     }
 }

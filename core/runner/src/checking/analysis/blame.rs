@@ -123,8 +123,7 @@ impl StoredRun {
 
     /// The letters by which the workload `api` calls the requests of its findings, by their indices in the history.
     pub(super) fn request_letters(&self) -> BTreeMap<u32, char> {
-        let is_api = self.checker.workload.is_some_and(|workload| workload.name == "api");
-        let events = is_api.then(|| self.events().ok()).flatten();
+        let events = self.plan.load.workload.records_findings().then(|| self.events().ok()).flatten();
         let Some(operations) = events.and_then(|events| events.operations().ok()) else { return BTreeMap::new() };
         let mut by_number = BTreeMap::new();
         for found in operations.iter().filter_map(|it| it.value().get("found")).flat_map(Value::items) {

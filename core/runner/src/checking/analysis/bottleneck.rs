@@ -22,7 +22,7 @@ impl StoredRun {
         if !self.plan.is_diagnosed() {
             return Diagnosis::default();
         }
-        let mut load = ObservedLoad::new(self.timed_history(), self.span(), self.plan.client.timeout);
+        let mut load = ObservedLoad::new(self.timed_history(), self.span(), self.plan.load.client.timeout);
         let faults = self.faults.iter().filter(|fault| fault.has_begun()).map(|fault| fault.start_ns);
         let disturbed = faults.chain(self.admin.iter().map(|operation| operation.sent_ns)).min().map(Time);
         match disturbed {
@@ -47,7 +47,7 @@ impl StoredRun {
         if let Some(metrics) = &self.metrics {
             load.lateness = metrics.lateness.mean().unwrap_or(0.0) / 1e9;
             let cpu = metrics.usage.as_ref().map(|usage| usage.generator_cpu_ns as f64 / usage.span_ns.max(1) as f64);
-            load.generator_cpu = cpu.unwrap_or(0.0) / self.plan.client.threads as f64;
+            load.generator_cpu = cpu.unwrap_or(0.0) / self.plan.load.client.threads as f64;
         }
         let mut diagnosis = load.diagnose();
         if diagnosis.bottleneck.is_some() && diagnosis.links.is_empty() {

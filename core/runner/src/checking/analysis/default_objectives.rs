@@ -23,11 +23,11 @@ impl StoredRun {
         lost: &LostWrites,
         inputs: &ObjectiveInputs<'_>,
     ) -> Option<EvaluatedObjective> {
-        let is_bounded = self.plan.objectives.iter().any(|it| matches!(it, Objective::LostWrites(_)));
+        let is_bounded = self.plan.checks.objectives.iter().any(|it| matches!(it, Objective::LostWrites(_)));
         // Logs and tasks have checks of their own for losses.
         let fails_anyway =
             check.verdict == check::Verdict::Invalid || self.checker.is_of_logs() || lost.lost_tasks.is_some();
-        if is_bounded || self.plan.accepted.any_losses || fails_anyway || lost.finding().is_none() {
+        if is_bounded || self.plan.checks.accepted.any_losses || fails_anyway || lost.finding().is_none() {
             return None;
         }
         let objective = Objective::LostWrites(0);
@@ -39,9 +39,9 @@ impl StoredRun {
     /// Keeps a run with too many errors from passing. It has no say in a run that has another finding
     /// against it, whose errors are usually a consequence of that.
     pub(super) fn check_usual_errors(&self, results: &mut RunResults, inputs: &ObjectiveInputs<'_>) {
-        let is_bounded = self.plan.objectives.iter().any(|it| matches!(it, Objective::ErrorShare(_)));
+        let is_bounded = self.plan.checks.objectives.iter().any(|it| matches!(it, Objective::ErrorShare(_)));
         // A script provokes errors on purpose, and judges them itself. Moves skip the operations of calm times.
-        let is_meaningless = self.plan.system.driver_properties().has_script || !self.plan.moves.is_empty();
+        let is_meaningless = self.plan.system.driver_properties().has_script || !self.plan.schedule.moves.is_empty();
         let has_other_reason =
             results.verdict == Verdict::Invalid || results.reasons.len() > results.untested.open().count();
         if is_bounded || is_meaningless || (results.exit_code != 0 && has_other_reason) {
@@ -121,7 +121,7 @@ impl StoredRun {
 
     /// An operation that is in flight when a fault begins may fail too.
     fn disturbed_spans(&self, measured: &Measurement) -> Vec<Span> {
-        let in_flight = self.plan.client.timeout.as_nanos() as u64;
+        let in_flight = self.plan.load.client.timeout.as_nanos() as u64;
         let span = |start: u64, end: Time| Span { start: Time(start.saturating_sub(in_flight)), end };
         let after = |end: u64, aftermath: Duration| Time(end.saturating_add(aftermath.as_nanos() as u64));
         let aftermath = measure::recovery::AFTERMATH.max(self.plan.system.info().settle);

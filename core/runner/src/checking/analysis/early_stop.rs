@@ -13,9 +13,9 @@ impl StoredRun {
     /// Takes out of the plan what the stop has prevented.
     pub(super) fn excuse_early_stop(&mut self) {
         let Some(stop) = &self.early_stop else { return };
-        self.plan.admin.truncate(self.admin.len());
+        self.plan.schedule.admin.truncate(self.admin.len());
         let had_its_time = |id: &u32| self.faults.iter().any(|fault| fault.id == *id && fault.end_ns < stop.at_ns);
-        self.plan.failovers.retain(had_its_time);
+        self.plan.schedule.failovers.retain(had_its_time);
     }
 
     /// A system that had not recovered at the stop might have done so in the rest of the load.
@@ -44,8 +44,12 @@ impl StoredRun {
     pub(super) fn unless_stopped_early(&self, result: ObjectiveResult) -> ObjectiveResult {
         let Some(stop) = &self.early_stop else { return result };
         let is_lost = stop.objectives.contains(&result.name);
-        let is_recovery =
-            self.plan.objectives.iter().any(|it| matches!(it, Objective::Recovery(_)) && it.name() == result.name);
+        let is_recovery = self
+            .plan
+            .checks
+            .objectives
+            .iter()
+            .any(|it| matches!(it, Objective::Recovery(_)) && it.name() == result.name);
         let (standing, reason) = match result.standing {
             // Under a falling load, the rate so far may still be high enough.
             ObjectiveStatus::Met if is_lost => (ObjectiveStatus::Missed, DECIDED),

@@ -24,7 +24,7 @@ impl StoredRun {
         if self.record.complete && self.record.stopped_ns.is_none() {
             results.findings.extend(results.faults.iter().filter_map(slow_recovery));
         }
-        if !self.plan.shows_logs {
+        if !self.plan.checks.shows_logs {
             results.findings.iter_mut().for_each(Finding::remove_quotes);
         }
         results.problems = problems(results);

@@ -17,7 +17,7 @@ impl StoredRun {
         let has_transactions = events.functions().any(|function| function == "txn");
         results.notes.extend(LogRemarks::from_history(&history).sentences(has_transactions));
         // Moves skip operations, so their rates measure nothing.
-        if !self.plan.moves.is_empty() || self.span().length().is_zero() {
+        if !self.plan.schedule.moves.is_empty() || self.span().length().is_zero() {
             return;
         }
         let size = self.plan.settings.only(&["workload"]).root().section("workload").get("record_size");

@@ -21,7 +21,7 @@ struct WrittenNumber {
 
 impl StoredRun {
     pub(super) fn log_mentions(&self, anomaly: &check::Anomaly) -> Vec<EvidenceLine> {
-        if !self.plan.shows_logs {
+        if !self.plan.checks.shows_logs {
             return Vec::new();
         }
         let mut lines: Vec<OutputLine> = self.folder.read_lines(OutputLine::FILE);

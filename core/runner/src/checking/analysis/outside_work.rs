@@ -43,7 +43,7 @@ impl StoredRun {
     }
 
     fn is_explained(&self, contention: &Contention, missed: &EvaluatedObjective, measured: &Measurement) -> bool {
-        let timeout = self.plan.client.timeout;
+        let timeout = self.plan.load.client.timeout;
         let is_of_step = |operation: &Operation| missed.step.is_none_or(|key| operation.request.key == key);
         let operations = self.due_in(self.span()).filter(is_of_step);
         match missed.objective {
@@ -76,7 +76,7 @@ impl StoredRun {
         let recovered = recovery.recovered.time().map_or(self.span().end, |time| recovery.start + time + HOLD);
         let operations = self.due_in(Span { start: recovery.start + limit, end: recovered });
         let quick = Duration::from_nanos(usual).mul_f64(P99_FACTOR);
-        contention.explains_latency(operations, 0.99, quick, self.plan.client.timeout)
+        contention.explains_latency(operations, 0.99, quick, self.plan.load.client.timeout)
     }
 
     /// The measured operations that were due in a span.

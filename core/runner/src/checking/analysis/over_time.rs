@@ -71,10 +71,10 @@ impl StoredRun {
 
     /// A user counts from when its first step is due until its last answer.
     fn users(&self, windows: Windows) -> Vec<f64> {
-        let Some(sessions) = self.plan.generator.sessions() else { return Vec::new() };
+        let Some(sessions) = self.plan.load.generator.sessions() else { return Vec::new() };
         let scenarios = Vec::from_iter(super::steps::scenarios(&self.steps).into_iter().map(|(_, keys)| keys));
         let longest_pause = sessions.longest_pauses().as_secs_f64();
-        let timeout = self.plan.client.timeout;
+        let timeout = self.plan.load.client.timeout;
         let mut seconds = vec![0.0; windows.count];
         // The end of each user's last request, if its scenario goes on.
         let mut pausing = BTreeMap::<ProcessId, f64>::new();

@@ -93,14 +93,14 @@ impl StoredRun {
                 anomaly: anomaly
                     .map_or_else(without_anomaly, |(check, index)| AnomalyFacts::collect(self, check, index)),
                 loss: loss.as_deref(),
-                span: selection::span(finding, &requests, on_timeline, self.plan.client.timeout),
+                span: selection::span(finding, &requests, on_timeline, self.plan.load.client.timeout),
                 requests,
                 calls,
                 faults: &self.faults,
                 fault_facts: &self.fault_facts,
                 slow_faults: selection::slow_faults(self, finding, &results.faults),
-                has_trials: self.plan.system.driver_properties().has_script && self.plan.faults.is_empty(),
-                has_moves: !self.plan.moves.is_empty(),
+                has_trials: self.plan.system.driver_properties().has_script && self.plan.schedule.faults.is_empty(),
+                has_moves: !self.plan.schedule.moves.is_empty(),
                 admin: &self.admin,
                 names: &names,
             };

@@ -99,7 +99,7 @@ impl StoredRun {
             let of_key = if key.is_empty() { String::new() } else { format!(" key {key},") };
             let error = if error.is_nil() { String::new() } else { format!(", {error}") };
             let (function, outcome, value) = (operation.function(), operation.outcome.name(), operation.value());
-            let text = if self.plan.workload.is_custom() {
+            let text = if self.plan.load.workload.is_custom() {
                 let call = NamedOperation::from_pair(index as u32, &operation).describe();
                 format!("{call},{of_key} on {node}{error}")
             } else if let Some(step) = invoke.key().integer().and_then(|key| self.steps.get(key as usize)) {
@@ -188,7 +188,7 @@ impl StoredRun {
                 };
                 (row.kind, row.outcome, row.text) = (RowKind::Assertion, if fails { "fail" } else { "ok" }, what);
             }
-            let is_shown = row.kind != RowKind::Log || self.plan.shows_logs;
+            let is_shown = row.kind != RowKind::Log || self.plan.checks.shows_logs;
             row.nodes = node;
             is_shown.then_some(row)
         };

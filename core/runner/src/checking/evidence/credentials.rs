@@ -31,7 +31,7 @@ impl<'a> FixedCredential<'a> {
         texts.retain(|(path, _)| path.starts_with("client.") || path.starts_with("workload."));
         let uses = |prefix: &str| texts.iter().any(|(_, text)| text.contains(prefix));
         let is_from_login = uses(InitOutput::PREFIX) || plan.settings.has("workload.setup");
-        let has_steps = !plan.generator.steps().is_empty();
+        let has_steps = !plan.load.generator.steps().is_empty();
         (is_from_login || uses("{env.")).then_some(FixedCredential { is_from_login, faults, history, has_steps })
     }
 

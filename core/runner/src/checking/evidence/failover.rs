@@ -19,7 +19,7 @@ use crate::run_folder::record::{FaultRecord, LeaderRecord};
 
 pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     // A fault that was not injected is reported as such.
-    let marked = |fault: &&FaultRecord| run.plan.failovers.contains(&fault.id) && !fault.nodes.is_empty();
+    let marked = |fault: &&FaultRecord| run.plan.schedule.failovers.contains(&fault.id) && !fault.nodes.is_empty();
     let faults: Vec<&FaultRecord> = run.faults.iter().filter(marked).collect();
     if faults.is_empty() {
         return;

@@ -24,7 +24,7 @@ struct FailureStreak {
 
 /// The earliest streak of a kind that is not known to have recovered.
 pub(super) fn finding(run: &EvidenceSource<'_>) -> Option<Finding> {
-    let steps = run.plan.generator.steps();
+    let steps = run.plan.load.generator.steps();
     let min_length = run.span.length().mul_f64(MIN_SHARE);
     let mut streaks = final_streaks(run, !steps.is_empty());
     streaks.retain(|kind, streak| {

@@ -46,13 +46,13 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
 /// Why a node is exempt from the final reads that other nodes answered; `None` if it is not.
 fn excuse(run: &EvidenceSource<'_>, failure: &NodeFailure) -> Option<&'static str> {
     let node = NodeId(failure.node);
-    if !run.plan.recovery.every_node {
+    if !run.plan.checks.recovery.every_node {
         Some("`recovery.nodes` is `any`")
     } else if let Some(exemption) = run.exemption(node) {
         Some(exemption)
     } else if !run.plan.system.driver_properties().is_user_defined {
         None
-    } else if !is_target(&run.plan.client, node) && !run.load().any(|operation| operation.node == node) {
+    } else if !is_target(&run.plan.load.client, node) && !run.load().any(|operation| operation.node == node) {
         Some("the plan's clients never use it")
     } else {
         (failure.refused && has_standby(run)).then_some("this system had nodes that refuse reads from the start")

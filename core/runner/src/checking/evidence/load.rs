@@ -27,8 +27,9 @@ const MIN_WAITING: u64 = 5;
 pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     evidence.notes.extend(too_few_clients(run));
     evidence.notes.extend(measured_inserts(run));
-    let allows_errors = run.plan.objectives.iter().any(|objective| matches!(objective, Objective::ErrorShare(_)));
-    if run.faults.is_empty() && run.plan.admin.is_empty() && !allows_errors {
+    let allows_errors =
+        run.plan.checks.objectives.iter().any(|objective| matches!(objective, Objective::ErrorShare(_)));
+    if run.faults.is_empty() && run.plan.schedule.admin.is_empty() && !allows_errors {
         evidence.checks.extend(checks::streams_stay_open(run.clients, "`objectives.error_share`"));
     }
     if let Some((count, first)) = run.clients.incident(Incident::UnfollowedRedirect)
@@ -41,7 +42,7 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
 /// A note if operations waited for a free client. Only the time before the first fault counts:
 /// afterwards clients wait for the system.
 fn too_few_clients(run: &EvidenceSource<'_>) -> Option<String> {
-    let Profile::Open(_) = run.plan.profile else { return None };
+    let Profile::Open(_) = run.plan.load.profile else { return None };
     let lateness = Duration::from_nanos(run.metrics.lateness.max().and_then(Latency::nanos).unwrap_or(0));
     let first_fault = run.first_fault();
     let is_counted = |operation: &Operation| operation.phase == Phase::Load && operation.sent < first_fault;
@@ -52,12 +53,12 @@ fn too_few_clients(run: &EvidenceSource<'_>) -> Option<String> {
         waited += u64::from(operation.sent.since(operation.due) > MIN_WAIT + lateness);
     }
     (waited >= MIN_WAITING && waited as f64 > MIN_SHARE * due as f64).then(|| {
-        let clients = if run.plan.generator.steps().is_empty() { "clients" } else { "users" };
+        let clients = if run.plan.load.generator.steps().is_empty() { "clients" } else { "users" };
         let never = if dropped > 0 { format!(" and {} were never sent", show_count(dropped)) } else { String::new() };
         format!(
             "{TOO_FEW_CLIENTS}: all {} {clients} were busy, so {} of {} requests started late{never}; raise it, unless the \
              system itself was saturated",
-            run.plan.client.processes,
+            run.plan.load.client.processes,
             show_count(waited - dropped),
             show_count(due),
         )
@@ -65,7 +66,7 @@ fn too_few_clients(run: &EvidenceSource<'_>) -> Option<String> {
 }
 
 fn measured_inserts(run: &EvidenceSource<'_>) -> Option<String> {
-    let inserts = Some(run.plan.generator.preload()).filter(|inserts| *inserts > 0)?;
+    let inserts = Some(run.plan.load.generator.preload()).filter(|inserts| *inserts > 0)?;
     let all = run.history.iter().chain(run.history.never_sent.iter());
     let in_warmup = all.filter(|operation| operation.phase == Phase::Warmup).count() as u64;
     (in_warmup < inserts).then(|| {

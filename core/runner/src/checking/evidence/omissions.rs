@@ -14,7 +14,7 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
         let note = "`phases.final_reads` is off: no write was looked for, no probe sent, and no replica compared";
         return evidence.notes.push(note.into());
     }
-    if !run.plan.recovery.required {
+    if !run.plan.checks.recovery.required {
         evidence.notes.push("`recovery.required` is off: the system need not work at the end".into());
     }
     evidence.notes.extend(unread_writes(run));
@@ -28,9 +28,9 @@ fn unread_writes(run: &EvidenceSource<'_>) -> Option<String> {
     if run.end?.final_reads.reads > 0 {
         return None;
     }
-    let why = if run.plan.generator.sessions().is_some() {
+    let why = if run.plan.load.generator.sessions().is_some() {
         "add `[[workload.audit]]` steps that read them back"
-    } else if run.plan.has_nothing_to_read {
+    } else if run.plan.load.has_nothing_to_read {
         "the client cannot read"
     } else {
         "this workload has no final reads"
@@ -40,7 +40,7 @@ fn unread_writes(run: &EvidenceSource<'_>) -> Option<String> {
 }
 
 fn steps_with(run: &EvidenceSource<'_>, outcome: StepOutcome, what: &str) -> Option<String> {
-    let steps = run.plan.generator.steps();
+    let steps = run.plan.load.generator.steps();
     let probes = run.end?.steps.iter().filter(|probe| probe.outcome == outcome);
     let names = probes.filter_map(|probe| steps.get(probe.step));
     let names = Vec::from_iter(names.map(|name| format!("`{}: {}`", name.scenario, name.step)));

@@ -60,7 +60,7 @@ fn failed_reads(run: &EvidenceSource<'_>, end: &EndRecord, record: &PreloadRecor
     // A node that has failed the workload's final reads too is reported or excused there.
     let is_new = |failure: &&NodeFailure| end.final_reads.nodes.iter().all(|known| known.node != failure.node);
     let failure = record.reads.nodes.iter().find(is_new)?;
-    run.plan.recovery.every_node.then(|| undecided(record, failure.reads, &failure.error))
+    run.plan.checks.recovery.every_node.then(|| undecided(record, failure.reads, &failure.error))
 }
 
 fn undecided(record: &PreloadRecord, count: u64, error: &str) -> Finding {

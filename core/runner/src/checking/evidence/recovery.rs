@@ -18,7 +18,7 @@ use crate::run_folder::node_text::excerpt;
 use crate::run_folder::output_line::OutputLine;
 
 pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
-    if !run.plan.recovery.required {
+    if !run.plan.checks.recovery.required {
         return;
     }
     let no_end = EndRecord::default();
@@ -78,7 +78,7 @@ fn failed_functions(run: &EvidenceSource<'_>, end: &EndRecord) -> Option<Finding
 
 /// A finding for each scenario that has a failing step.
 fn failed_scenarios(run: &EvidenceSource<'_>, end: &EndRecord) -> Vec<Finding> {
-    let names = run.plan.generator.steps();
+    let names = run.plan.load.generator.steps();
     let mut failed = Vec::from_iter(end.steps.iter().filter(|probe| probe.outcome.is_failure()));
     failed.retain(|probe| probe.node.is_none_or(|node| run.exemption(NodeId(node)).is_none()));
     failed.sort_by_key(|probe| probe.outcome != StepOutcome::Failed);
@@ -110,7 +110,7 @@ fn failed_scenarios(run: &EvidenceSource<'_>, end: &EndRecord) -> Vec<Finding> {
 fn readiness_excuse(run: &EvidenceSource<'_>, end: &EndRecord, node: NodeId) -> Option<&'static str> {
     let healed = run.faults.iter().map(|fault| Time(fault.end_ns)).max().unwrap_or(Time::ZERO);
     let mut successes = run.history.iter().filter(|operation| is_success(&operation.completion));
-    if !run.plan.recovery.every_node && end.unready.len() < run.plan.system.nodes() {
+    if !run.plan.checks.recovery.every_node && end.unready.len() < run.plan.system.nodes() {
         Some("`recovery.nodes` is `any`")
     } else if successes.any(|operation| operation.node == node && operation.sent >= healed) {
         Some("it serves its clients")
@@ -173,7 +173,9 @@ fn new_log_lines(run: &EvidenceSource<'_>, since: Time) -> Vec<EvidenceLine> {
     let (mut seen, mut new) = (BTreeSet::new(), BTreeMap::<String, Vec<String>>::new());
     let mut all: Vec<OutputLine> = run.folder.read_lines(OutputLine::FILE);
     OutputLine::remove_logs_with_keys(&mut all);
-    for OutputLine { at_ns, node, text, .. } in all.into_iter().filter(|it| run.plan.shows_logs && !it.is_restart) {
+    for OutputLine { at_ns, node, text, .. } in
+        all.into_iter().filter(|it| run.plan.checks.shows_logs && !it.is_restart)
+    {
         if seen.insert((node.clone(), report::signature::without_numbers(&text))) && at_ns > since.0 {
             new.entry(node).or_default().push(text);
         }

@@ -58,7 +58,7 @@ fn lagging_replica(run: &EvidenceSource<'_>, lag: &LogLag) -> Finding {
     let node = NodeId(lag.node).to_string();
     let mut lines: Vec<OutputLine> = run.folder.read_lines(OutputLine::FILE);
     OutputLine::remove_logs_with_keys(&mut lines);
-    let own = lines.into_iter().filter(|line| run.plan.shows_logs && line.node == node).map(|line| line.text);
+    let own = lines.into_iter().filter(|line| run.plan.checks.shows_logs && line.node == node).map(|line| line.text);
     let line = repeated_line(&Vec::from_iter(own)).unwrap_or_default();
     let finding = Finding::new(FindingKind::ReplicaLags).with("node", node).with("line", line);
     finding.with("index", lag.index).with("latest", lag.latest)

@@ -26,12 +26,14 @@ struct StepCounts {
 }
 
 pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
-    let names = run.plan.generator.steps();
+    let names = run.plan.load.generator.steps();
     if names.is_empty() {
         return;
     }
     let mut counts = vec![StepCounts::default(); names.len()];
-    let schedule = |step| run.plan.generator.sessions().map(|sessions| sessions.schedule(step)).unwrap_or_default();
+    let is_scheduled = |step| run.plan.load.generator.sessions().is_none_or(|sessions| sessions.schedules_step(step));
+    let schedule =
+        |step| run.plan.load.generator.sessions().map(|sessions| sessions.schedule(step)).unwrap_or_default();
     for operation in run.history.iter() {
         let step = operation.request.key as usize;
         let Some(counts) = counts.get_mut(step) else { continue };
@@ -56,7 +58,7 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     for (step, (name, counts)) in names.iter().zip(&counts).enumerate() {
         let untested = Finding::new(FindingKind::UntestedStep);
         let finding = match *counts {
-            _ if counts.succeeded > 0 || !run.plan.generator.schedules_step(step) => continue,
+            _ if counts.succeeded > 0 || !is_scheduled(step) => continue,
             StepCounts { sent: 0, .. } if schedule(step).is_optional => {
                 skipped.push(format!("`{}: {}`", name.scenario, name.step));
                 continue;
@@ -102,7 +104,7 @@ fn faults_explain_failures(run: &EvidenceSource<'_>, step: usize) -> bool {
             continue;
         }
         // The history has no end for an unknown outcome, such as status 500.
-        let end = attempt.done.min(attempt.sent + run.plan.client.timeout);
+        let end = attempt.done.min(attempt.sent + run.plan.load.client.timeout);
         if outages.iter().all(|outage| end < outage.start) {
             return false;
         }

@@ -13,7 +13,7 @@ use crate::plan::tasks::TaskSettings;
 const MAX_EXAMPLES: usize = 3;
 
 pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
-    let Some(settings) = run.plan.tasks else { return };
+    let Some(settings) = run.plan.checks.tasks else { return };
     let healed = FaultPeriod::from_faults(run.faults).map_or(Time::ZERO, |faults| faults.healed);
     let tasks = (run.events)().map(|events| Task::all_from_events(events, healed, settings.within)).unwrap_or_default();
     if !tasks.iter().any(|task| task.deadline.is_some() && task.done_by.is_some()) {

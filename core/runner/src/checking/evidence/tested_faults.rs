@@ -75,7 +75,8 @@ impl WorkTimes {
     fn from_run(run: &EvidenceSource<'_>) -> WorkTimes {
         let tests: Vec<TestRun> = run.folder.read_lines(TestRun::FILE);
         let test_ends = tests.iter().filter(|test| test.outcome.has_tested()).map(|test| Time(test.end_ns));
-        let compares_data = run.plan.oracles.command.is_some() || run.end.is_some_and(|end| end.replicas.is_some());
+        let compares_data =
+            run.plan.checks.oracles.command.is_some() || run.end.is_some_and(|end| end.replicas.is_some());
         let mut work = WorkTimes {
             periods: vec![(Time::ZERO, run.span.start)],
             first_write: if tests.is_empty() { Time::MAX } else { Time::ZERO },
@@ -92,7 +93,7 @@ impl WorkTimes {
             }
             if operation.phase != Phase::Final {
                 let has_end = operation.done != Time::MAX;
-                let end = if has_end { operation.done } else { operation.sent + run.plan.client.timeout };
+                let end = if has_end { operation.done } else { operation.sent + run.plan.load.client.timeout };
                 work.add_period(operation.sent, end);
             }
         }

@@ -46,11 +46,11 @@ pub(super) fn finding(run: &EvidenceSource<'_>) -> Option<Finding> {
     }
     let baselines = baselines(run, faults.start)?;
     periods.into_iter().find_map(|period| {
-        let deadline = period.start + run.plan.recovery.timeout;
+        let deadline = period.start + run.plan.checks.recovery.timeout;
         let groups = samples(run, |operation| period.contains(operation.due));
         let shortfall = |group: &RequestGroup| baselines.get(group)?.shortfall(&groups[group], deadline);
         let mut nodes = groups.keys().filter(|group| matches!(group, RequestGroup::Node(_)));
-        if !run.plan.recovery.every_node && nodes.any(|node| shortfall(node).is_none()) {
+        if !run.plan.checks.recovery.every_node && nodes.any(|node| shortfall(node).is_none()) {
             return None;
         }
         groups.keys().find_map(|group| describe(run, *group, shortfall(group)?, period))
@@ -63,10 +63,10 @@ fn periods_after_heals(run: &EvidenceSource<'_>) -> Vec<Span> {
     let periods = faults().map(|fault| {
         let next = faults().filter(|other| other.end_ns > fault.end_ns).map(|other| Time(other.start_ns)).min();
         // The next fault also hits the requests that are under way.
-        let end = next.map_or(run.span.end, |next| earlier(next, run.plan.client.timeout).min(run.span.end));
+        let end = next.map_or(run.span.end, |next| earlier(next, run.plan.load.client.timeout).min(run.span.end));
         Span { start: Time(fault.end_ns), end }
     });
-    periods.filter(|period| period.start + run.plan.recovery.timeout + HOLD <= period.end).collect()
+    periods.filter(|period| period.start + run.plan.checks.recovery.timeout + HOLD <= period.end).collect()
 }
 
 /// `None` unless the system has kept up with the full load before the first fault.
@@ -89,11 +89,11 @@ fn baselines(run: &EvidenceSource<'_>, first_fault: Time) -> Option<BTreeMap<Req
 /// The time of the load phase from which the load never rises again, if that is known.
 fn end_of_rise(plan: &RunPlan) -> Option<Duration> {
     let driver = plan.system.driver_properties();
-    if !plan.admin.is_empty() || driver.runs_jobs || driver.has_script {
+    if !plan.schedule.admin.is_empty() || driver.runs_jobs || driver.has_script {
         return None;
     }
-    let mut end = end_of_profile_rise(&plan.profile, &plan.shape)?;
-    for load in plan.generator.sessions().map_or(&[][..], |sessions| sessions.loads()) {
+    let mut end = end_of_profile_rise(&plan.load.profile, &plan.load.shape)?;
+    for load in plan.load.generator.sessions().map_or(&[][..], |sessions| sessions.loads()) {
         if !load.after.is_empty() {
             return None;
         }
@@ -119,7 +119,7 @@ fn end_of_profile_rise(profile: &Profile, shape: &LoadShape) -> Option<Duration>
 }
 
 fn samples(run: &EvidenceSource<'_>, is_wanted: impl Fn(&Operation) -> bool) -> GroupSamples {
-    let has_steps = !run.plan.generator.steps().is_empty();
+    let has_steps = !run.plan.load.generator.steps().is_empty();
     let all = run.history.iter().chain(run.history.never_sent.iter());
     let server_errors = LazyCell::new(|| server_errors(run).unwrap_or_default());
     let is_rejected = |it: &Operation| has_steps && !server_errors.contains(&(it.sent, it.process.0));
@@ -164,7 +164,7 @@ fn describe(run: &EvidenceSource<'_>, group: RequestGroup, shortfall: Shortfall,
         RequestGroup::Node(node) => format!("requests to {node}"),
         RequestGroup::Kind(OperationKind::Function(function)) => format!("`{function}` requests"),
         RequestGroup::Kind(OperationKind::Step(at)) => {
-            format!("`{}` requests", run.plan.generator.steps().get(at)?.step)
+            format!("`{}` requests", run.plan.load.generator.steps().get(at)?.step)
         }
     };
     let (is_certain, what) = match shortfall {
@@ -173,11 +173,11 @@ fn describe(run: &EvidenceSource<'_>, group: RequestGroup, shortfall: Shortfall,
         }
         Shortfall::GrowingBacklog => (true, format!("the backlog of {requests} still grew")),
         // An open loop gets all its answers. A closed one sends less, which may hide an overload.
-        Shortfall::Slow if matches!(run.plan.profile, Profile::Open(_)) => return None,
+        Shortfall::Slow if matches!(run.plan.load.profile, Profile::Open(_)) => return None,
         Shortfall::Slow => (false, format!("{requests} still took over ten times as long")),
     };
     let healed = period.start.seconds();
-    let deadline = (period.start + run.plan.recovery.timeout).seconds();
+    let deadline = (period.start + run.plan.checks.recovery.timeout).seconds();
     let detail = format!("under the load that it served before the faults, {what} after {deadline:.1} s");
     let hint = format!(
         "the fault was healed at {healed:.1} s. Retries, or work for clients that have given up, can keep a system \
@@ -186,7 +186,7 @@ fn describe(run: &EvidenceSource<'_>, group: RequestGroup, shortfall: Shortfall,
     let finding = match group {
         _ if !is_certain => Finding::new(FindingKind::LoadEndsInFailures),
         RequestGroup::Kind(OperationKind::Step(at)) => {
-            Finding::new(FindingKind::NoRecovery).with("step", step_label(run.plan.generator.steps().get(at)?))
+            Finding::new(FindingKind::NoRecovery).with("step", step_label(run.plan.load.generator.steps().get(at)?))
         }
         _ => Finding::new(FindingKind::NoRecovery),
     };
@@ -199,7 +199,7 @@ fn backlog_may_shrink(run: &EvidenceSource<'_>, period: Span) -> bool {
     let outage: Duration = run.faults.iter().map(|fault| Time(fault.end_ns).since(Time(fault.start_ns))).sum();
     let end = if period.end == run.span.end { run.end } else { None };
     // The run waits so long however short the queue is.
-    let usual_wait = run.plan.client.timeout + run.plan.phases.settle;
+    let usual_wait = run.plan.load.client.timeout + run.plan.phases.settle;
     end.is_none_or(|end| Time(end.ended_ns).since(run.span.end) < usual_wait + outage)
 }
 

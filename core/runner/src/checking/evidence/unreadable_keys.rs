@@ -14,14 +14,14 @@ const MAX_EXAMPLES: usize = 5;
 
 pub(super) fn finding(run: &EvidenceSource<'_>) -> Option<Finding> {
     let end = run.end?;
-    let steps = run.plan.generator.steps();
+    let steps = run.plan.load.generator.steps();
     let others_work = end.probes_succeeded() && (end.final_reads.complete > 0 || !steps.is_empty());
     if end.final_reads.failed.is_empty() || !others_work || run.disk_was_full() {
         return None;
     }
     // Without probes the whole system may have died meanwhile. Without faults, a large value may just
     // need more than `client.timeout`.
-    let silence_counts = run.plan.recovery.required && !run.faults.is_empty();
+    let silence_counts = run.plan.checks.recovery.required && !run.faults.is_empty();
     let known = known_keys(run, !steps.is_empty());
     let counts = |read: &&FailedRead| known.contains(&read.key) && (read.is_refused || silence_counts);
     let unreadable = Vec::from_iter(end.final_reads.failed.iter().filter(counts));
@@ -58,7 +58,7 @@ fn known_keys(run: &EvidenceSource<'_>, has_steps: bool) -> BTreeSet<u32> {
             failed_steps.insert(operation.request.key);
         }
     }
-    if run.plan.workload.is_of_registers() {
+    if run.plan.load.workload.is_of_registers() {
         return &known - &answers::possibly_misread_keys(&run.history.operations);
     }
     &known - &failed_steps

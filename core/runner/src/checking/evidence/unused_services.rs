@@ -45,7 +45,7 @@ pub(super) fn reason(run: &EvidenceSource<'_>) -> Option<String> {
 }
 
 fn is_long_delay(run: &EvidenceSource<'_>, fault: &FaultRecord) -> bool {
-    let Some(planned) = run.plan.faults.iter().find(|planned| planned.id == fault.id) else { return false };
+    let Some(planned) = run.plan.schedule.faults.iter().find(|planned| planned.id == fault.id) else { return false };
     match planned.spec.flows().map(|flows| &flows.effect) {
         Some(FlowEffect::Rules(rules)) => rules.iter().any(|rule| rule.messages.delay > NOTICEABLE_DELAY),
         _ => false,

@@ -25,7 +25,7 @@ pub fn jtl(registry: &Registry, path: &Path, history: &History, out: &mut dyn Wr
     let started_ms = record.map_or(0, |record| record.started_unix * 1000);
     let plan = std::fs::read_to_string(path.join("plan.toml")).ok();
     let plan = plan.and_then(|text| registry.read_stored_plan(&text).ok());
-    let timeout = plan.map_or(DEFAULT_TIMEOUT, |plan| plan.client.timeout);
+    let timeout = plan.map_or(DEFAULT_TIMEOUT, |plan| plan.load.client.timeout);
     let operations = || history.iter().chain(history.never_sent.iter()).filter(|it| it.phase == Phase::Load);
     let is_success = |it: &Operation| it.completion.outcome == Outcome::Ok && it.completion.error == ErrorKind::None;
     let reasons = operations().any(|it| !is_success(&it)).then(|| reasons(path)).flatten().unwrap_or_default();

@@ -275,7 +275,7 @@ fn request_without_key(plan: &RunPlan, settings: &[(String, String)]) -> Option<
     if values_below(settings, "workload.keys").any(|keys| keys == "1") {
         return None;
     }
-    let requests: &[&str] = match plan.workload.object {
+    let requests: &[&str] = match plan.load.workload.object {
         "register" | "cas-register" => &["put", "write", "get", "read"],
         // An element is then its own key, so `{value}` names it too.
         "set" if values_below(settings, "workload.by_element").any(|it| it == "true") => &["read"],
@@ -285,7 +285,7 @@ fn request_without_key(plan: &RunPlan, settings: &[(String, String)]) -> Option<
         _ => return None,
     };
     // For other objects, the HTTP driver refuses such a plan.
-    let http = plan.workload.is_of_registers().then_some("client");
+    let http = plan.load.workload.is_of_registers().then_some("client");
     let sections = http.into_iter().chain(["client.commands", "client.sql"]);
     let mut paths = sections.flat_map(|section| requests.iter().map(move |name| format!("{section}.{name}")));
     paths.find(|path| {

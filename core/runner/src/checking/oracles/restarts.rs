@@ -25,7 +25,7 @@ const QUOTED_LINES: usize = 8;
 pub(super) fn check(plan: &RunPlan, folder: &Folder) -> io::Result<()> {
     let mut lines: Vec<OutputLine> = folder.read_lines(OutputLine::FILE);
     OutputLine::remove_logs_with_keys(&mut lines);
-    lines.retain(|line| plan.shows_logs || line.is_restart);
+    lines.retain(|line| plan.checks.shows_logs || line.is_restart);
     add_to_node_findings(hidden_crashes(&lines, &read_faults(folder)), folder)
 }
 

@@ -48,9 +48,9 @@ impl TestResults {
             optional_faults: folder.read_lines(OPTIONAL_FAULTS_FILE),
             failure_spans: test_cases::failure_spans(folder),
             settle: plan.phases.settle,
-            has_load: plan.has_load,
-            requires_recovery: plan.recovery.required,
-            shows_logs: plan.shows_logs,
+            has_load: plan.load.is_sent,
+            requires_recovery: plan.checks.recovery.required,
+            shows_logs: plan.checks.shows_logs,
         }
     }
 

@@ -31,7 +31,7 @@ impl MoveLimits {
     pub(super) fn from_plan(plan: &RunPlan) -> MoveLimits {
         MoveLimits {
             load: plan.phases.load,
-            recovery: plan.recovery,
+            recovery: plan.checks.recovery,
             start_timeout: plan.system.info().start_timeout,
             failover: plan.settings.document().root().section("virtual").get("failover"),
         }

@@ -45,7 +45,7 @@ impl NodeSupervisor {
         let supervised = policies.filter(|(_, policy)| *policy != RestartPolicy::No);
         NodeSupervisor {
             nodes: supervised.map(|(node, policy)| (node, SupervisedNode { policy, ..Default::default() })).collect(),
-            recovery_timeout: plan.recovery.timeout,
+            recovery_timeout: plan.checks.recovery.timeout,
             healed_since: None,
         }
     }

@@ -48,7 +48,7 @@ impl PortablePlan {
             text: plan.effective.clone(),
             variables: variables.collect(),
             generated_secrets: generated.collect(),
-            attached: plan.attached.clone(),
+            attached: plan.load.attached.clone(),
             replaced: BTreeMap::new(),
             setup_values: String::new(),
         }
@@ -72,7 +72,7 @@ impl Registry {
         };
         let source = PlanSource { name: "plan.toml", text: &portable.text, ..PlanSource::default() };
         let mut plan = self.read_with(&source, &attach, &read_extension).map_err(Redact::redacted)?;
-        sessions::share(&mut *plan.generator, &Datum::parse(&portable.setup_values).unwrap_or_default());
+        sessions::share(&mut *plan.load.generator, &Datum::parse(&portable.setup_values).unwrap_or_default());
         Ok(plan)
     }
 }

@@ -8,7 +8,7 @@ use sut::Launch;
 
 use super::PlanSource;
 use crate::backend::fault_support::FaultSupport;
-use crate::plan::RunPlan;
+use crate::plan::{PlannedBackend, RunPlan};
 use crate::registry::{BackendKind, Registry};
 
 type ReadPlan<'a> = &'a dyn Fn(&PlanSource<'_>) -> Result<RunPlan, Diagnostics>;
@@ -22,11 +22,14 @@ pub(super) fn improve(registry: &Registry, plan: RunPlan, source: &PlanSource<'_
 }
 
 fn better_backend(registry: &Registry, plan: &RunPlan) -> Option<&'static BackendKind> {
-    if plan.names_testbed || plan.faults.is_empty() || matches!(plan.system.info().launch, Launch::Attached(_)) {
+    if plan.backend.is_named
+        || plan.schedule.faults.is_empty()
+        || matches!(plan.system.info().launch, Launch::Attached(_))
+    {
         return None;
     }
     let transport = plan.system.transport();
-    let usual = injectable_faults(registry.find_backend(plan.testbed, transport)?, plan);
+    let usual = injectable_faults(registry.find_backend(plan.backend.name, transport)?, plan);
     let suitable = registry.backends.iter().filter(|backend| backend.transports.contains(&transport));
     let suitable = suitable.filter(|backend| !backend.virtual_time || !measures_speed(plan));
     let best = suitable.min_by_key(|backend| Reverse(injectable_faults(backend, plan)))?;
@@ -35,15 +38,9 @@ fn better_backend(registry: &Registry, plan: &RunPlan) -> Option<&'static Backen
 
 fn injectable_faults(backend: &BackendKind, plan: &RunPlan) -> usize {
     let Some(offers) = backend.offers else { return 0 };
-    let support = FaultSupport {
-        system: plan.system.clone(),
-        mechanisms: backend.faults,
-        virtual_time: backend.virtual_time,
-        has_remote_nodes: backend.is_remote,
-        traces_programs: backend.traces_programs,
-    };
+    let support = FaultSupport { system: plan.system.clone(), backend: PlannedBackend::new(backend, false) };
     let is_offered = |fault: &&fault::Injection| fault.spec.effect.commands().is_some() || offers(fault, &plan.system);
-    plan.faults.iter().filter(is_offered).filter(|fault| support.obstacle(fault, || None).is_none()).count()
+    plan.schedule.faults.iter().filter(is_offered).filter(|fault| support.obstacle(fault, || None).is_none()).count()
 }
 
 /// Programs take no time to compute in virtual time, so its latencies and rates mean nothing.
@@ -54,6 +51,9 @@ fn measures_speed(plan: &RunPlan) -> bool {
             Objective::Latency(..) | Objective::Rate(_) | Objective::Growth(..) | Objective::Slowdown(_)
         )
     };
-    let has_step_limits = plan.generator.steps().iter().any(|step| !step.objectives.is_empty());
-    plan.objectives.iter().any(is_of_speed) || has_step_limits || plan.agents.is_some() || !plan.call_limits.is_empty()
+    let has_step_limits = plan.load.generator.steps().iter().any(|step| !step.objectives.is_empty());
+    plan.checks.objectives.iter().any(is_of_speed)
+        || has_step_limits
+        || plan.load.agents.is_some()
+        || !plan.checks.call_limits.is_empty()
 }

@@ -39,7 +39,7 @@ impl PhaseRunner<'_> {
         if self.custom_model.is_some() {
             return self.repeat_final_reads(&mut Backoff::until(self.retry_deadline(stages.now())), stages);
         }
-        let reads = self.generator.last();
+        let reads = self.generator.final_reads();
         if !self.reads_may_lag(&reads) || !self.wait_for_late_tasks(stages)? {
             return self.send_final_reads(stages);
         }

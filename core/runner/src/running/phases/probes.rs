@@ -133,7 +133,7 @@ impl PhaseRunner<'_> {
         for _ in 0..MAX_SESSION_LENGTH {
             let Some(invocation) = self.draw_towards(function, process) else { break };
             let Some(answer) = self.send_one(&invocation, target, stages)? else { break };
-            self.generator.heard(process, &invocation, &answer);
+            self.generator.on_complete(process, &invocation, &mut answer.clone(), None);
             if invocation.request.function == function {
                 return Ok(Some(answer));
             }

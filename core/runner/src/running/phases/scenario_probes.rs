@@ -116,7 +116,7 @@ impl PhaseRunner<'_> {
             if self.generator.prepare(index, 0, stages.now()).is_none() {
                 last_step = self.send_probe_step(progress, index, target, stages)?;
             }
-            let continuation = self.generator.rest(0);
+            let continuation = self.generator.think_time(0);
             let is_polling =
                 self.sessions().is_polling() || (self.sessions().is_in_while_loop() && progress.scenario.has_ended);
             let time_left = self.latest_end(progress).since(stages.now());
@@ -156,7 +156,7 @@ impl PhaseRunner<'_> {
         let invocation = self.generator.invocation(index, 0);
         let step = invocation.request.key as usize;
         let Some(mut answer) = self.send_one(&invocation, target, stages)? else { return Ok(None) };
-        self.generator.complete(0, &invocation, &mut answer, stages.now());
+        self.generator.on_complete(0, &invocation, &mut answer, Some(stages.now()));
         let finds_nothing = self.sessions().finds_nothing(step, &answer);
         progress.add(&invocation.request, &answer, finds_nothing, stages.now());
         Ok(Some(step))

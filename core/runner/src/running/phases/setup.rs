@@ -38,15 +38,15 @@ impl PhaseRunner<'_> {
     fn send_setup_step(&mut self, index: u64, stages: &mut dyn Stages) -> Result<Continuation, RunError> {
         let invocation = self.generator.invocation(index, 0);
         let answer = self.send(&[(invocation.clone(), Target::Leader)], Phase::Warmup, stages)?.pop().flatten();
-        let Some(answer) = answer.filter(|_| !stages.is_stopped()) else { return Ok(Continuation::default()) };
+        let Some(mut answer) = answer.filter(|_| !stages.is_stopped()) else { return Ok(Continuation::default()) };
         let step = invocation.request.key as usize;
         let may_fail = self.generator.sessions().is_some_and(|sessions| sessions.continues_on_error(step));
         if let Some(cause) = failure_reason(&answer).filter(|_| !may_fail) {
             let name = &self.generator.steps()[step].step;
             return Err(RunError::Unavailable(format!("`{name}` failed: {cause}; `assize try` shows the response")));
         }
-        self.generator.heard(0, &invocation, &answer);
-        Ok(self.generator.rest(0))
+        self.generator.on_complete(0, &invocation, &mut answer, None);
+        Ok(self.generator.think_time(0))
     }
 }
 

@@ -105,7 +105,7 @@ impl<'a> TrialSender<'a> {
         if !self.run_setup()? {
             return Ok(());
         }
-        for invocation in self.generator.first() {
+        for invocation in self.generator.initial_operations() {
             self.send_once(&invocation, &mut sent)?;
         }
         if let Some(sessions) = self.generator.sessions() {
@@ -121,7 +121,7 @@ impl<'a> TrialSender<'a> {
                 sent.insert(self.kind(&invocation));
             }
         }
-        self.generator.last().iter().try_for_each(|invocation| self.send_once(invocation, &mut sent))?;
+        self.generator.final_reads().iter().try_for_each(|invocation| self.send_once(invocation, &mut sent))?;
         self.wait_for_write(read_back)
     }
 
@@ -154,7 +154,12 @@ impl<'a> TrialSender<'a> {
 
     fn reads_of(&self, write: &Invocation) -> Vec<Invocation> {
         if write.request.function != Function::Txn {
-            return self.generator.last().into_iter().filter(|read| read.request.key == write.request.key).collect();
+            return self
+                .generator
+                .final_reads()
+                .into_iter()
+                .filter(|read| read.request.key == write.request.key)
+                .collect();
         }
         let keys = write.body.items().iter().filter_map(|step| step.items().get(1));
         let reads = Datum::list(keys.map(|key| ["r".into(), key.clone(), Datum::Nil].into()));
@@ -191,8 +196,8 @@ impl<'a> TrialSender<'a> {
             let invocation = self.generator.invocation(continuation.unwrap_or(index), 0);
             let is_new = sent.insert(self.kind(&invocation));
             let Some(answer) = self.send(&invocation, is_new)? else { break };
-            self.generator.heard(0, &invocation, &answer);
-            continuation = self.generator.rest(0).then;
+            self.generator.on_complete(0, &invocation, &mut answer.clone(), None);
+            continuation = self.generator.think_time(0).then;
             if !answer.completion.is_answer() {
                 break;
             }
@@ -230,8 +235,8 @@ impl<'a> TrialSender<'a> {
                 let step = invocation.request.key as usize;
                 let may_fail = self.generator.sessions().is_some_and(|sessions| sessions.continues_on_error(step));
                 succeeded &= may_fail || super::setup::failure_reason(&answer).is_none();
-                self.generator.heard(0, &invocation, &answer);
-                continuation = Some(self.generator.rest(0));
+                self.generator.on_complete(0, &invocation, &mut answer.clone(), None);
+                continuation = Some(self.generator.think_time(0));
             }
             let Continuation { pause, then } = continuation.unwrap_or_default();
             is_over = then.is_none() || self.stages.is_stopped();

@@ -53,7 +53,7 @@ impl Generator for ApiGenerator {
         true
     }
 
-    fn last(&self) -> Vec<Invocation> {
+    fn final_reads(&self) -> Vec<Invocation> {
         Vec::new()
     }
 
@@ -81,7 +81,9 @@ impl Generator for ApiGenerator {
         invocation(&pending.outgoing, number)
     }
 
-    fn complete(&mut self, process: u32, invoked: &Invocation, answer: &mut Answer, now: Time) {
+    fn on_complete(&mut self, process: u32, invoked: &Invocation, answer: &mut Answer, now: Option<Time>) {
+        // Only the load engine sends the requests of a script, and it knows the time.
+        let Some(now) = now else { return };
         let mut response = response(invoked, answer);
         let status = response.status;
         if status != 0 {

@@ -133,7 +133,7 @@ fn record_workload(target: &Target<'_>, login: &Login, keys: &Keys) -> Result<Ve
     let mut invocations: Vec<Invocation> =
         Action::ALL.iter().rev().filter_map(|it| target.operations.next(*it, keys)).collect();
     let mut plan = target.plan.with_client(&[]).map_err(|error| error.to_string())?;
-    for invocation in (0..SEARCHED_OPERATIONS).map(|index| plan.generator.invocation(index, 0)) {
+    for invocation in (0..SEARCHED_OPERATIONS).map(|index| plan.load.generator.invocation(index, 0)) {
         if invocations.iter().all(|known| known.request.function != invocation.request.function) {
             invocations.push(invocation);
         }

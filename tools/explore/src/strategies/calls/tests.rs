@@ -4,19 +4,21 @@ use super::*;
 use crate::coverage::calls::CallImpact::{Read, Unknown, Write};
 use crate::coverage::calls::CallOrigin::{Background, Request};
 use crate::reporting::calls::CallSummary;
+use crate::search_run::{Outcome, SearchRun};
 use crate::testing::{DrySearch, cluster, run_with_http_link, services};
-use crate::trial::{Outcome, Trial};
 
 const COMMIT: &str = r#"COMMIT (INSERT "orders")"#;
 const SHOP: [(&str, CallImpact, CallOrigin); 3] =
     [("SELECT ?", Read, Request), ("SELECT jobs", Read, Background), (COMMIT, Write, Request)];
 
-fn run_with(calls: &[(&str, CallImpact, CallOrigin)], wait_ms: u64) -> Trial {
+fn run_with(calls: &[(&str, CallImpact, CallOrigin)], wait_ms: u64) -> SearchRun {
     let profiles = calls.iter().map(|&(name, impact, origin)| {
         let call = LinkCall { from: "n1".into(), to: "n2".into(), name: name.into() };
         CallProfile { call, impact, origin, wait_ms, tls: None }
     });
-    Trial { call_profiles: profiles.collect(), ..run_with_http_link() }
+    let mut run = run_with_http_link();
+    run.reach.call_profiles = profiles.collect();
+    run
 }
 
 fn cases(settings: &str, wait_ms: u64) -> Vec<Case> {
@@ -28,10 +30,10 @@ fn names(case: &Case) -> Vec<String> {
 }
 
 /// The run of the first case, in which only these faults have hit.
-fn run_with_hits(indices: &[usize]) -> Trial {
+fn run_with_hits(indices: &[usize]) -> SearchRun {
     let mut case = cases("", 200).remove(0);
     indices.iter().for_each(|index| case.faults[*index].began_ms = Some(1));
-    Trial::new(case, Outcome::Passed)
+    SearchRun::new(case, Outcome::Passed)
 }
 
 #[test]
@@ -46,7 +48,7 @@ fn commits_come_first_and_pollers_last() {
 fn the_failure_model_decides_the_kinds_and_who_is_killed() {
     let kinds = |settings| {
         let faults = cases(settings, 200).into_iter().flat_map(|case| case.faults);
-        Vec::from_iter(BTreeSet::from_iter(faults.map(|fault| fault.kind.name))).join(" ")
+        Vec::from_iter(BTreeSet::from_iter(faults.map(|fault| fault.kind.name()))).join(" ")
     };
     assert_eq!(kinds("phases.load = '1s'"), "delay kill lost-reply reset");
     assert_eq!(kinds("explore.nodes = ['db']"), "delay lost-reply reset");
@@ -82,7 +84,7 @@ fn clusters_get_no_case() {
     let run = || run_with(&[(ANY_TURN, Unknown, Request), ("PUT /leader", Write, Background)], 200);
     assert_eq!(DrySearch::new(services("")).after(run()).cases(&CALLS), []);
     let mut application = services("");
-    application.applications.push("n1".into());
+    application.nodes.applications.push("n1".into());
     assert_eq!(names(&DrySearch::new(application).after(run()).cases(&CALLS)[0])[0], ANY_TURN);
 }
 
@@ -94,13 +96,13 @@ fn calls_that_never_come_again_are_given_up() {
 }
 
 #[test]
-fn stored_trials_restore_the_coverage() {
+fn stored_runs_restore_the_coverage() {
     let plan = services("explore.nodes = ['db']");
     let mut first = Coverage::default();
     let mut resumed = Coverage::default();
-    for mut trial in [run_with(&SHOP, 200), run_with_hits(&[0, 1, 2, 4])] {
-        first.add(&mut trial, &plan);
-        resumed.add(&mut serde_json::from_str(&serde_json::to_string(&trial).unwrap()).unwrap(), &plan);
+    for mut run in [run_with(&SHOP, 200), run_with_hits(&[0, 1, 2, 4])] {
+        first.add(&mut run, &plan);
+        resumed.add(&mut serde_json::from_str(&serde_json::to_string(&run).unwrap()).unwrap(), &plan);
     }
     let expected = [
         "calls of requests tried: 2 of 2, and 1 in every way",
@@ -113,10 +115,10 @@ fn stored_trials_restore_the_coverage() {
 #[test]
 fn the_summary_says_where_tls_hides_the_calls() {
     let plan = services("");
-    let mut trial = run_with(&[SHOP[2], (ANY_TURN, Unknown, Request)], 200);
-    trial.call_profiles[1].tls = Some(TlsContent::Mysql);
+    let mut run = run_with(&[SHOP[2], (ANY_TURN, Unknown, Request)], 200);
+    run.reach.call_profiles[1].tls = Some(TlsContent::Mysql);
     let mut coverage = Coverage::default();
-    coverage.add(&mut trial, &plan);
+    coverage.add(&mut run, &plan);
     let expected = "TLS hides the statements; to see them, connect with `ssl-mode=DISABLED`; on the links: web → db";
     assert_eq!(CallSummary::new(&plan, &coverage).lines().last().unwrap(), expected);
 }
@@ -138,7 +140,8 @@ fn a_saved_failure_keeps_its_faults() {
 fn the_commits_of_clients_are_only_delayed_and_up_to_their_timeout() {
     let call = LinkCall { from: CLIENTS.into(), to: "all".into(), name: "EndTxn".into() };
     let profile = CallProfile { call, impact: Write, origin: Request, wait_ms: 500, tls: None };
-    let first_run = Trial { call_profiles: vec![profile], ..Trial::new(Case::default(), Outcome::Passed) };
+    let mut first_run = SearchRun::new(Case::default(), Outcome::Passed);
+    first_run.reach.call_profiles = vec![profile];
     let case = DrySearch::new(cluster("")).after(first_run).cases(&CALLS).remove(0);
     assert!(case.faults.iter().all(|fault| fault.kind == &DELAY && fault.name_in("from") == Some(CLIENTS)));
     let delays =

@@ -79,7 +79,7 @@ impl<'a> MoveBuilder<'a> {
     pub(super) fn new(scope: &'a MoveScope<'a>, case: &'a mut Case, prepare: AddSteps, rng: &'a mut Rng) -> Self {
         let times = &scope.coverage.failovers;
         // Without operations, most waits last until their limits.
-        let factor = if scope.plan.has_load { LIMIT_FACTOR } else { 1 };
+        let factor = if scope.plan.load.has_clients { LIMIT_FACTOR } else { 1 };
         let node = rng.pick(&scope.replicas);
         let mut builder = MoveBuilder {
             scope,
@@ -121,7 +121,7 @@ impl<'a> MoveBuilder<'a> {
 
     /// Without a leader probe, chance decides who leads.
     pub(super) fn set_leader(&mut self, role: &str) {
-        self.drawn.leader = self.scope.plan.has_leader.then(|| role.into());
+        self.drawn.leader = self.scope.plan.nodes.has_leader.then(|| role.into());
     }
 
     pub(super) fn has_role(&self, role: &str) -> bool {
@@ -137,7 +137,7 @@ impl<'a> MoveBuilder<'a> {
 
     /// One such kind of the failure model. A power cut is also a kill, so it comes more often.
     pub(super) fn kind(&mut self, is_wanted: impl Fn(&KindProfile) -> bool) -> Option<Kind> {
-        let kinds = self.scope.plan.kinds.iter().copied().filter(|kind| is_wanted(kind));
+        let kinds = self.scope.plan.faults.kinds.iter().copied().filter(|kind| is_wanted(kind));
         let weighted =
             Vec::from_iter(kinds.flat_map(|kind| vec![kind; if kind.loses_unsynced_writes() { 4 } else { 1 }]));
         (!weighted.is_empty()).then(|| *self.rng.pick(&weighted))
@@ -166,7 +166,7 @@ impl<'a> MoveBuilder<'a> {
         if !plan.allows(fault.kind) || !self.has_role(role) {
             return None;
         }
-        if let Some(gap_ms) = plan.min_gap_ms {
+        if let Some(gap_ms) = plan.faults.min_gap_ms {
             self.keep_gap(gap_ms, role)?;
         }
         fault.options.insert("target".into(), role.to_string().literal());
@@ -176,7 +176,7 @@ impl<'a> MoveBuilder<'a> {
         self.open.push(self.faults.len());
         self.faults.push(fault);
         let down = self.nodes_under(|kind| kind.restarts || *kind == PAUSE).len();
-        plan.max_down.is_none_or(|max| down <= max).then_some(())
+        plan.faults.max_down.is_none_or(|max| down <= max).then_some(())
     }
 
     /// For a system that survives only one fault of one node at a time. The gap needs no load.
@@ -196,7 +196,7 @@ impl<'a> MoveBuilder<'a> {
 
     /// Lets the hurt node crash at a point of this occasion, once it gets there.
     pub(super) fn arm_crash(&mut self, occasion: &Occasion) -> Option<()> {
-        if !self.scope.plan.is_traced {
+        if !self.scope.plan.testbed.is_traced {
             return None;
         }
         let (point, nth) = match self.scope.coverage.occasions.next(occasion, self.rng) {
@@ -230,7 +230,7 @@ impl<'a> MoveBuilder<'a> {
         if !plan.allows(&ACTION) {
             return Vec::new();
         }
-        let mut names = plan.actions.get(&self.drawn.roles[role][0]).cloned().unwrap_or_default();
+        let mut names = plan.nodes.actions.get(&self.drawn.roles[role][0]).cloned().unwrap_or_default();
         self.rng.shuffle(&mut names);
         names
     }
@@ -303,7 +303,7 @@ impl<'a> MoveBuilder<'a> {
 
     /// Nodes may take as long for that as after any fault.
     pub(super) fn await_catch_up(&mut self) {
-        self.wait_with("catch-up", self.scope.plan.recovery_timeout_ms, &[]);
+        self.wait_with("catch-up", self.scope.plan.times.recovery_timeout_ms, &[]);
     }
 
     pub(super) fn wait_with(&mut self, event: &str, limit_ms: u64, options: &[(&str, String)]) {
@@ -324,7 +324,7 @@ impl<'a> MoveBuilder<'a> {
 
     /// Reads most keys at a role, or at any node that is not away.
     pub(super) fn await_reads(&mut self, role: Option<&str>) {
-        let count = (2 * self.scope.plan.workload.keys.unwrap_or(1)).min(6);
+        let count = (2 * self.scope.plan.load.workload.keys.unwrap_or(1)).min(6);
         let mut options = vec![("count", count.to_string())];
         options.extend(role.map(|role| ("target", role.to_string().literal())));
         self.wait_with("reads", self.limit_ms, &options);
@@ -332,7 +332,7 @@ impl<'a> MoveBuilder<'a> {
 
     /// Stops the writes, mostly after a delete, which leaves the least behind. A later write often repairs what a crash has broken.
     pub(super) fn stop_writes(&mut self) {
-        if self.scope.plan.workload.has_deletes && self.rng.chance(0.75) {
+        if self.scope.plan.load.workload.has_deletes && self.rng.chance(0.75) {
             self.wait_with("deletes", self.limit_ms, &[("count", "1".into())]);
         }
         self.set_clients("reads");

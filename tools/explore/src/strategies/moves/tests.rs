@@ -3,8 +3,8 @@ use std::collections::BTreeSet;
 use super::*;
 use crate::case::{DrawnMove, DrawnStep};
 use crate::kinds::WIPE;
+use crate::search_run::SearchRun;
 use crate::testing::{DrySearch, cluster, read, run_with_rename, run_with_threads, services};
-use crate::trial::Trial;
 
 const EVERYTHING: &str = "
     faults.beyond_quorum = true
@@ -18,7 +18,9 @@ fn etcd(more: &str) -> BasePlan {
 fn search(plan: BasePlan) -> DrySearch {
     let mut search = DrySearch::new(plan).after(run_with_rename(Some(1))).after(run_with_rename(Some(1)));
     let case = search.cases(&MOVES).remove(0);
-    search.after(Trial { case, has_compared_replicas: true, ..run_with_threads(2) })
+    let mut run = SearchRun { case, ..run_with_threads(2) };
+    run.effects.has_compared_replicas = true;
+    search.after(run)
 }
 
 #[test]
@@ -66,7 +68,7 @@ fn a_third_of_the_moves_leave_their_node_alive() {
 fn moves_stay_within_the_failure_model() {
     let plan = cluster("explore = { faults = ['kill', 'partition', 'flip-bit'], nodes = ['n1', 'n2', 'n4'] }");
     for case in search(plan).cases(&MOVES) {
-        assert!(case.faults.iter().all(|fault| ["kill", "partition", "flip-bit"].contains(&fault.kind.name)));
+        assert!(case.faults.iter().all(|fault| ["kill", "partition", "flip-bit"].contains(&fault.kind.name())));
         let mut damaged = BTreeSet::new();
         for drawn in &case.sequence {
             assert!(!drawn.name.ends_with("crash-all"));

@@ -48,7 +48,7 @@ impl AnomalyFacts {
         if anomaly.anomaly_type() == AnomalyType::IsolationAnomaly {
             return of_transactions(report, anomaly);
         }
-        if run.plan.workload.is_custom() {
+        if run.plan.load.workload.is_custom() {
             let stored = custom_model::stored_verdict(run.folder.path()).and_then(|verdict| verdict.facts(index));
             return AnomalyFacts { custom: stored.unwrap_or_default(), ..AnomalyFacts::default() };
         }

@@ -9,37 +9,6 @@ use crate::run_folder::calls::CLIENTS;
 use crate::run_folder::fault_facts::{FaultFacts, TriggerFacts};
 use crate::run_folder::record::FaultRecord;
 
-/// By [`FaultFacts::effect`]. Other faults are quoted as the plan has them.
-const PHRASES: [(&str, &str); 27] = [
-    ("kill-process", "a process of {nodes} was killed"),
-    ("kill", "{nodes} {was} killed"),
-    ("power-cut", "{nodes} lost power"),
-    ("pause", "{nodes} {was} paused for {duration}"),
-    (FaultFacts::HOLD_AT_SYSTEM_CALLS, "threads of {nodes} were delayed at system calls"),
-    ("hold", "threads of {nodes} were delayed{options}"),
-    ("wipe", "{nodes} lost all data"),
-    (FaultFacts::ISOLATE, "{nodes} {was} cut off by a partition for {duration}"),
-    ("partition", "a partition{options} cut {links} for {duration}"),
-    ("delay", "traffic was delayed{options} on {links}"),
-    ("loss", "packets were lost{options} on {links}"),
-    ("flaky", "packets were lost and delayed{options} on {links}"),
-    ("duplicate", "packets were duplicated{options} on {links}"),
-    ("reorder", "packets were reordered{options} on {links}"),
-    ("bandwidth", "the bandwidth was limited{options} on {links}"),
-    ("reset", "connections were reset{options} on {links}"),
-    ("lost-reply", "replies were lost{options} on {links}"),
-    ("http-error", "HTTP errors were injected{options} on {links}"),
-    ("full-disk", "the disk of {nodes} was full"),
-    ("failing-disk", "the disk of {nodes} returned errors"),
-    ("slow-disk", "the disk of {nodes} was slowed down{options}"),
-    ("flip-bit", "a bit was flipped in a file{options} of {nodes}"),
-    ("truncate-file", "a file{options} of {nodes} was truncated"),
-    ("new-address", "{nodes} got a new address"),
-    ("dns", "name lookups were disturbed{options} for {nodes}"),
-    ("rolling-restart", "{nodes} had a rolling restart"),
-    (FaultFacts::ROLLING_UPGRADE, "{nodes} had a rolling upgrade"),
-];
-
 pub(super) fn describe(facts: &FailureFacts<'_>, fault: &FaultRecord) -> String {
     match (facts.fault_facts.get(fault).trigger, facts.call_hit_by(fault)) {
         (Some(trigger), _) => format!("{} right {}", in_general(facts, fault), at_event(facts, fault, &trigger)),
@@ -94,7 +63,7 @@ fn in_general(facts: &FailureFacts<'_>, fault: &FaultRecord) -> String {
         nodes = format!("the leader {nodes}");
     }
     let FaultFacts { effect, options, label, caller, .. } = facts.fault_facts.get(fault);
-    let Some((_, phrase)) = PHRASES.iter().find(|(name, _)| *name == effect) else {
+    let Some(phrase) = fault::phrase(&effect) else {
         return format!("the fault {} hit {nodes}", quoted(&label));
     };
     let links = match caller {

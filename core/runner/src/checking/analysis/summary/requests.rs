@@ -185,7 +185,7 @@ impl<'r> RequestNamer<'r> {
         } else {
             operations = run.events().ok().and_then(|events| events.operations().ok());
         }
-        RequestNamer { history: &run.history, operations, templates, is_custom: run.plan.workload.is_custom() }
+        RequestNamer { history: &run.history, operations, templates, is_custom: run.plan.load.workload.is_custom() }
     }
 
     /// The operation with this index in the history.

@@ -56,7 +56,7 @@ pub(super) fn requests(
         }
         kind if kind.category() == FindingCategory::Crash => {
             // In the history, those that timed out long before are still open.
-            requests.retain(|it| finding.at <= Some((it.sent + run.plan.client.timeout).seconds()));
+            requests.retain(|it| finding.at <= Some((it.sent + run.plan.load.client.timeout).seconds()));
         }
         _ => {}
     }
@@ -105,7 +105,7 @@ fn example(run: &StoredRun, finding: &Finding) -> Option<usize> {
 /// The objective that a finding is about, with the index of its step if it has one.
 fn missed_objective(run: &StoredRun, finding: &Finding) -> Option<(Objective, Option<usize>)> {
     let name = finding.field("objective")?;
-    if let Some(objective) = run.plan.objectives.iter().find(|objective| objective.name() == name) {
+    if let Some(objective) = run.plan.checks.objectives.iter().find(|objective| objective.name() == name) {
         return Some((objective.clone(), None));
     }
     run.steps.iter().enumerate().find_map(|(index, step)| {

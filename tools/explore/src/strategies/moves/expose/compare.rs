@@ -13,6 +13,6 @@ fn add(builder: &mut MoveBuilder<'_>) -> Option<()> {
     builder.bring_back(&[HURT, REST]);
     builder.await_catch_up();
     // At this limit the run goes to its end, where they get the whole timeout.
-    builder.wait_with("replicas", builder.limit_ms.max(builder.scope.plan.recovery_timeout_ms / 4), &[]);
+    builder.wait_with("replicas", builder.limit_ms.max(builder.scope.plan.times.recovery_timeout_ms / 4), &[]);
     Some(())
 }

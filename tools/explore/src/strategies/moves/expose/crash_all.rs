@@ -6,7 +6,7 @@ use crate::strategies::moves::builder::{FEW_WRITES, HURT, MoveBuilder, PEERS, RE
 pub(super) const CRASH_ALL: Exposure = Exposure { name: "crash-all", interval: 5, prepare: |_| Some(()), add };
 
 fn add(builder: &mut MoveBuilder<'_>) -> Option<()> {
-    if !builder.scope.plan.beyond_quorum {
+    if !builder.scope.plan.faults.beyond_quorum {
         return None;
     }
     builder.set_clients("reads");

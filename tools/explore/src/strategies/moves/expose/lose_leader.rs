@@ -8,7 +8,7 @@ pub(super) const LOSE_LEADER: Exposure = Exposure { name: "lose-leader", interva
 
 fn add(builder: &mut MoveBuilder<'_>) -> Option<()> {
     builder.bring_back(&[REST]);
-    if builder.scope.plan.has_leader && builder.rng.chance(0.3) {
+    if builder.scope.plan.nodes.has_leader && builder.rng.chance(0.3) {
         builder.wait("leader");
     } else {
         builder.await_writes(FEW_WRITES);

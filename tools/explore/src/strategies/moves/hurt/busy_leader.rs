@@ -36,7 +36,7 @@ fn add(builder: &mut MoveBuilder<'_>) -> Option<()> {
 fn stall(builder: &mut MoveBuilder<'_>) -> Option<()> {
     let plan = builder.scope.plan;
     match builder.rng.below(4) {
-        0 | 1 if plan.allows(&PAUSE) && plan.max_down.is_none() => builder.begin(&PAUSE, PEERS),
+        0 | 1 if plan.allows(&PAUSE) && plan.faults.max_down.is_none() => builder.begin(&PAUSE, PEERS),
         2 if plan.allows(&SLOW_DISK) => builder.begin_with(&SLOW_DISK, HURT, &[("times", "100".into())]),
         _ => Some(()),
     }

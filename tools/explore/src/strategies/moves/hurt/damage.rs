@@ -34,7 +34,7 @@ fn await_checkpoint(builder: &mut MoveBuilder<'_>) -> Option<()> {
         builder.add_fault(DrawnFault { options, ..DrawnFault::new(&ROLLING_RESTART, 0, 0) }, HURT)?;
         builder.await_catch_up();
         builder.bring_back(&[HURT]);
-    } else if plan.workload.can_skip && plan.has_steady_load && !plan.has_tests {
+    } else if plan.load.workload.can_skip && plan.load.is_steady && !plan.load.has_tests {
         builder.idle(IDLE_MS);
     }
     builder.await_writes(FEW_WRITES);

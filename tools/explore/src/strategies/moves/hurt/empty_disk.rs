@@ -15,7 +15,7 @@ fn add(builder: &mut MoveBuilder<'_>) -> Option<()> {
     builder.await_catch_up();
     builder.await_writes(FEW_WRITES);
     if builder.scope.coverage.can_compare_replicas {
-        builder.wait_with("replicas", builder.scope.plan.recovery_timeout_ms, &[]);
+        builder.wait_with("replicas", builder.scope.plan.times.recovery_timeout_ms, &[]);
     } else {
         // A node may be ready before it has its data.
         builder.sleep(builder.limit_ms);

@@ -14,7 +14,7 @@ const MOVES_PER_PASS: usize = 10;
 fn add(builder: &mut MoveBuilder<'_>) -> Option<()> {
     let coverage = builder.scope.coverage;
     // The node must have time to hear of the new leader.
-    let span_ms = 3 * coverage.failovers.outage_ms(&PARTITION, builder.scope.plan) / 2;
+    let span_ms = 3 * coverage.failovers.outage_ms(&PARTITION, &builder.scope.plan.faults) / 2;
     let earlier = builder.earlier_faults().to_vec();
     let hold = holds::once_each(&coverage.functions, &earlier, MOVES_PER_PASS, span_ms, builder.rng)?;
     builder.set_leader(HURT);

@@ -19,7 +19,7 @@ fn add(builder: &mut MoveBuilder<'_>) -> Option<()> {
     builder.sleep_within(50..=200);
     builder.set_clients("connected");
     // A paused node then wakes up to old messages, and to none that tells it what it has missed.
-    if builder.scope.plan.min_gap_ms.is_none() && builder.rng.chance(0.7) {
+    if builder.scope.plan.faults.min_gap_ms.is_none() && builder.rng.chance(0.7) {
         builder.cut_off(HURT)?;
     }
     builder.await_writes(FEW_WRITES);
