@@ -140,7 +140,7 @@ impl KeyWrites {
             let operations = source_write.into_iter().chain([last, i]);
             let kind = AnomalyType::LastWriteUnseen;
             return Some(Box::new(move || {
-                simple_anomaly(history, kind.into(), kind.title(), template, &[i, last], operations)
+                simple_anomaly(history, kind, kind.title(), template, &[i, last], operations)
             }));
         }
         let first = *first_reads.entry(key).or_insert(i);
@@ -150,7 +150,7 @@ impl KeyWrites {
             let operations = write_read_by(first).into_iter().chain(write_read_by(i)).chain([first, i]);
             let kind = AnomalyType::FinalReadsDisagree;
             return Some(Box::new(move || {
-                simple_anomaly(history, kind.into(), kind.title(), template, &[first, i], operations)
+                simple_anomaly(history, kind, kind.title(), template, &[first, i], operations)
             }));
         }
         None

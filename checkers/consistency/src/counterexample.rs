@@ -1,8 +1,8 @@
 //! The counterexample of a weak model: a chain of arguments, and how it is explained and drawn.
 
+use check_report::Anomaly;
 use check_report::words::{Words, client};
-use check_report::{Anomaly, AnomalyKind};
-use check_types::AnomalyType;
+use check_types::{AnomalyLocation, AnomalyType};
 use history::{Function, History, Operation, Outcome};
 
 /// Why a history violates a model. Operations are indices into the checked sessions.
@@ -112,21 +112,21 @@ pub(super) fn anomaly(history: &History, refutation: &Refutation, indices: &[u32
     let mut story = explainer.sessions();
     story.extend(refutation.arguments.iter().map(|argument| explainer.sentence(argument)));
     let names: Vec<String> = keys.iter().map(|key| history.key_name(*key)).collect();
-    let title = match keys.as_slice() {
-        [key] => check_report::words::title(history, refutation.kind.title(), *key),
-        _ => format!("{}, keys {}", refutation.kind.title(), names.join(" and ")),
+    let location = match keys.as_slice() {
+        [key] => check_report::words::key_location(history, *key),
+        _ => AnomalyLocation::Other(format!("keys {}", names.join(" and "))),
     };
+    let anomaly = Anomaly::new(refutation.kind, location);
     let arrows = explainer.arrows(refutation);
-    let drawing = Some(check_report::picture::with_arrows_in(history, &title, &operations, &arrows));
-    let kind = refutation.kind.into();
-    Anomaly { kind, title, story, operations, indices: indices.to_vec(), drawing }
+    let drawing = Some(check_report::picture::with_arrows_in(history, &anomaly.title, &operations, &arrows));
+    Anomaly { story, operations, indices: indices.to_vec(), drawing, ..anomaly }
 }
 
 /// An anomaly that one sentence explains; `{0}`, `{1}`, ... in it stand for the named operations.
 pub(super) fn simple_anomaly(
     history: &History,
-    kind: AnomalyKind,
-    title: &str,
+    kind: AnomalyType,
+    name: &str,
     template: &str,
     named: &[usize],
     operations: impl IntoIterator<Item = usize>,
@@ -144,9 +144,9 @@ pub(super) fn simple_anomaly(
     }
     story.push(sentence);
     let key = operations.first().map_or(0, |op| op.request.key);
-    let title = check_report::words::title(history, title, key);
-    let drawing = Some(check_report::picture::with_arrows_in(history, &title, &operations, &[]));
-    Anomaly { kind, title, story, operations, indices, drawing }
+    let anomaly = Anomaly::named(kind, name, check_report::words::key_location(history, key));
+    let drawing = Some(check_report::picture::with_arrows_in(history, &anomaly.title, &operations, &[]));
+    Anomaly { story, operations, indices, drawing, ..anomaly }
 }
 
 struct Explainer<'a> {

@@ -49,7 +49,7 @@ pub use staleness::{BOUNDED_STALENESS, Staleness, bound, staleness};
 pub use two_atomicity::TWO_ATOMICITY;
 pub use writes_follow_reads::WRITES_FOLLOW_READS;
 
-use check_report::{Anomaly, AnomalyKind, Report, explain, picture};
+use check_report::{Anomaly, Report, explain, picture};
 use check_types::{AnomalyType, Options, Verdict};
 use history::{History, Outcome};
 use verifier::weaker;
@@ -207,12 +207,12 @@ fn thin_air_read(history: &History, read: u32) -> Anomaly {
             && columns.outcome[i] == Outcome::Fail
             && columns.argument[i] == seen
     });
-    let kind = if failed.is_some() { AnomalyKind::AbortedRead } else { AnomalyKind::PhantomRead };
+    let kind = if failed.is_some() { AnomalyType::AbortedRead } else { AnomalyType::PhantomRead };
     let mut indices: Vec<u32> = failed.map(|i| i as u32).into_iter().chain([read]).collect();
     indices.sort_unstable();
     let operations: Vec<_> = indices.iter().map(|&i| columns.get(i as usize)).collect();
-    let title = check_report::words::title(history, kind.title(), operation.request.key);
-    let (story, drawing) =
-        (explain::explain_anomaly_in(history, kind, &operations), picture::of(history, &title, &operations));
-    Anomaly { kind, title, story, operations, indices, drawing }
+    let anomaly = Anomaly::new(kind, check_report::words::key_location(history, operation.request.key));
+    let story = explain::explain_anomaly_in(history, kind, &operations);
+    let drawing = picture::of(history, &anomaly.title, &operations);
+    Anomaly { story, operations, indices, drawing, ..anomaly }
 }

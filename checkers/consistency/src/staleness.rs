@@ -12,9 +12,9 @@
 
 use std::collections::BTreeMap;
 
-use check_report::{Anomaly, AnomalyKind, Report};
+use check_report::{Anomaly, Report};
 use check_types::sort::sort_by_key;
-use check_types::{Bound, Options, Verdict};
+use check_types::{AnomalyType, Bound, Options, Verdict};
 use history::{Columns, Function, History, NIL, Outcome};
 use verifier::staleness::{contradicts, missed_by, refute};
 
@@ -136,7 +136,7 @@ fn time_anomaly(history: &History, found: &Staleness) -> Anomaly {
     let time = show(found.time_ns);
     let sentence = format!("Only if reads may be {time} old do these operations fit into one order.");
     let witness = found.time_witness.iter().map(|i| *i as usize);
-    simple_anomaly(history, AnomalyKind::StaleRead, &format!("reads were {time} stale"), &sentence, &[], witness)
+    simple_anomaly(history, AnomalyType::StaleRead, &format!("reads were {time} stale"), &sentence, &[], witness)
 }
 
 fn version_anomaly(history: &History, found: &Staleness) -> Option<Anomaly> {
@@ -151,7 +151,7 @@ fn version_anomaly(history: &History, found: &Staleness) -> Option<Anomaly> {
         format!("{{0}} missed {} writes that had completed before it was invoked, {{1}} the last.", found.versions);
     let title = format!("a read missed {} writes", found.versions);
     let operations = mutations().find(was_seen).into_iter().chain([latest, read]);
-    Some(simple_anomaly(history, AnomalyKind::StaleRead, &title, &sentence, &[read, latest], operations))
+    Some(simple_anomaly(history, AnomalyType::StaleRead, &title, &sentence, &[read, latest], operations))
 }
 
 /// All operations on one value.

@@ -10,10 +10,10 @@
 
 use std::collections::BTreeMap;
 
-use check_report::{Anomaly, AnomalyKind, Report};
+use check_report::{Anomaly, Report};
 use check_search::minimal;
 use check_types::sort::sort_by_key;
-use check_types::{Limit, Options, Verdict};
+use check_types::{AnomalyType, Limit, Options, Verdict};
 use history::{History, NIL, Operation};
 use verifier::two_atomicity::{contradicts, refute};
 
@@ -101,7 +101,7 @@ fn explain_violation(history: &History, key: u32, small_witness: &[Cluster], lim
     let sentence =
         "However these writes are put in order, some read returns neither the latest value nor the one before it.";
     let title = "a read missed two writes";
-    simple_anomaly(history, AnomalyKind::StaleRead, title, sentence, &[], witness_ops.into_iter().map(|i| i as usize))
+    simple_anomaly(history, AnomalyType::StaleRead, title, sentence, &[], witness_ops.into_iter().map(|i| i as usize))
 }
 
 /// The values of a key that are not yet placed in the order.

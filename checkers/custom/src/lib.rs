@@ -29,7 +29,7 @@ mod verdict;
 pub use check::{CheckScope, check, misses_eventual_rules};
 pub use named_history::{NamedHistory, NamedOperation};
 pub use protocol::{FaultInterval, ModelError, ModelProgram, describe};
-pub use verdict::{CustomVerdict, ViolationFacts};
+pub use verdict::CustomVerdict;
 
 #[cfg(test)]
 mod tests;

@@ -4,7 +4,7 @@
 use base::Time;
 use check_report::picture::{self, Bar};
 use check_report::{Anomaly, Report};
-use check_types::{AnomalyType, Verdict};
+use check_types::{AnomalyFacts, AnomalyLocation, AnomalyType, Verdict, ViolationFacts};
 use serde::{Deserialize, Serialize};
 
 use crate::evidence::UncheckedOutcomes;
@@ -12,7 +12,7 @@ use crate::ignored_keys;
 use crate::named_history::{NamedHistory, NamedOperation};
 use crate::protocol::ModelError;
 
-mod compat;
+mod stored;
 
 /// What a user's model and rules say about a history. It is `valid` if all fields are empty.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -43,22 +43,6 @@ pub(crate) struct Violation {
     facts: Option<ViolationFacts>,
 }
 
-/// What the lines of a violation say, as data. What is not known, or does not apply, is empty.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct ViolationFacts {
-    /// The operation that got a wrong answer: `book(hour=9)`.
-    pub call: String,
-    /// That answer.
-    pub answer: String,
-    /// The answers that the model allows instead.
-    pub allowed: String,
-    /// The model's state before the operation.
-    pub state: String,
-    /// The first line of what a broken rule has said.
-    pub message: String,
-}
-
 impl CustomVerdict {
     /// The verdict of a program that could not check anything.
     pub fn from_mistake(mistake: ModelError) -> CustomVerdict {
@@ -68,16 +52,6 @@ impl CustomVerdict {
     /// The explanation of the first violation.
     pub fn first_violation(&self) -> Option<&[String]> {
         Some(&self.violations.first()?.lines)
-    }
-
-    /// The facts of the anomaly at this index of [`CustomVerdict::to_report`].
-    pub fn facts(&self, index: usize) -> Option<ViolationFacts> {
-        let violation = self.violations.get(index)?;
-        let mut facts = violation.facts.clone().unwrap_or_else(|| compat::facts(&violation.lines));
-        for text in [&mut facts.call, &mut facts.answer, &mut facts.allowed, &mut facts.state, &mut facts.message] {
-            *text = plain_text(text);
-        }
-        Some(facts)
     }
 
     /// The first operation whose ignored key has left the check undecided, and the whole reason.
@@ -134,7 +108,7 @@ impl Violation {
     fn to_anomaly(&self, history: &NamedHistory) -> Anomaly {
         let kind = AnomalyType::ALL.iter().copied().find(|kind| kind.name() == self.kind);
         let kind = kind.unwrap_or(AnomalyType::WrongAnswer);
-        let title = plain_text(&format!("{}, `{}`", kind.title(), self.location));
+        let anomaly = Anomaly::new(kind, AnomalyLocation::Other(format!("`{}`", plain_text(&self.location))));
         let mut indices = self.operations.clone();
         indices.retain(|index| (*index as usize) < history.operations.len());
         indices.sort_unstable();
@@ -143,13 +117,20 @@ impl Violation {
         let is_blamed = |index: &u32| kind != AnomalyType::WrongAnswer || self.operations.last() == Some(index);
         let bars = Vec::from_iter(indices.iter().map(|it| bar(&history.operations[*it as usize], is_blamed(it))));
         Anomaly {
-            kind: kind.into(),
-            drawing: Some(if bars.is_empty() { String::new() } else { picture::draw(&title, &bars, &[]) }),
-            title,
+            drawing: Some(if bars.is_empty() { String::new() } else { picture::draw(&anomaly.title, &bars, &[]) }),
             story: self.lines.iter().map(|line| plain_text(line)).collect(),
-            operations: Vec::new(),
+            facts: AnomalyFacts { custom: self.plain_facts(), ..AnomalyFacts::default() },
             indices,
+            ..anomaly
         }
+    }
+
+    fn plain_facts(&self) -> ViolationFacts {
+        let mut facts = self.facts.clone().unwrap_or_else(|| stored::facts(&self.lines));
+        for text in [&mut facts.call, &mut facts.answer, &mut facts.allowed, &mut facts.state, &mut facts.message] {
+            *text = plain_text(text);
+        }
+        facts
     }
 }
 

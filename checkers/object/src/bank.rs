@@ -2,7 +2,7 @@
 //!
 //! Every read must have the total of the first complete read, and no missing or negative balance.
 
-use check_types::{AnomalyType, Options};
+use check_types::{AnomalyLocation, AnomalyType, Options};
 use history::object::{NOTHING, ObjectAction, Objects};
 
 use super::{Exactness, Findings, Object};
@@ -29,11 +29,11 @@ fn decide(history: &Objects, _options: &Options) -> Findings {
                 NOTHING => {
                     complete = false;
                     let because = format!("account {} has no balance", account[0]);
-                    findings.add(AnomalyType::MissingBalance, String::new(), because, [i]);
+                    findings.add(AnomalyType::MissingBalance, AnomalyLocation::WholeHistory, because, [i]);
                 }
                 balance if balance < 0 => {
                     let because = format!("account {} holds {balance}", account[0]);
-                    findings.add(AnomalyType::NegativeBalance, String::new(), because, [i]);
+                    findings.add(AnomalyType::NegativeBalance, AnomalyLocation::WholeHistory, because, [i]);
                 }
                 _ => {}
             }
@@ -44,7 +44,7 @@ fn decide(history: &Objects, _options: &Options) -> Findings {
             None => baseline = Some((i, total)),
             Some((other, expected)) if expected != total => {
                 let because = format!("one read saw {expected} in all, the other {total}");
-                findings.add(AnomalyType::WrongTotal, String::new(), because, [other, i]);
+                findings.add(AnomalyType::WrongTotal, AnomalyLocation::WholeHistory, because, [other, i]);
             }
             Some(_) => {}
         }

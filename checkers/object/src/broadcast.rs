@@ -35,7 +35,7 @@ fn check_key(part: KeyHistory<'_>) -> Findings {
     }
     if last_reads.is_empty() {
         if findings.is_empty() && !adds.is_empty() {
-            findings.undecided(format!("nobody read after the last addition, {}", part.name()));
+            findings.undecided(format!("nobody read after the last addition, {}", part.location()));
         }
         return findings;
     }
@@ -44,7 +44,7 @@ fn check_key(part: KeyHistory<'_>) -> Findings {
         let is_lost = |element: &i64, add: usize| part.history.calls[add].is_ok() && !seen.contains(element);
         for (element, &add) in adds.iter().filter(|(element, add)| is_lost(element, **add)) {
             let because = format!("{element} was acknowledged, but a last read does not see it");
-            findings.add(AnomalyType::LostElement, part.name(), because, [add, read]);
+            findings.add(AnomalyType::LostElement, part.location(), because, [add, read]);
         }
     }
     if findings.is_empty() {
@@ -73,11 +73,11 @@ fn check_premature_elements(part: KeyHistory<'_>, adds: &BTreeMap<i64, usize>, r
             Some(&add) if part.history.calls[add].invoked <= call.completed => {}
             None => {
                 let because = format!("{element} was seen, but nobody tried to add it");
-                findings.add(AnomalyType::PhantomElement, part.name(), because, [read]);
+                findings.add(AnomalyType::PhantomElement, part.location(), because, [read]);
             }
             Some(&add) => {
                 let because = format!("{element} was seen before anybody began to add it");
-                findings.add(AnomalyType::ElementFromTheFuture, part.name(), because, [add, read]);
+                findings.add(AnomalyType::ElementFromTheFuture, part.location(), because, [add, read]);
             }
         }
     }
@@ -95,6 +95,6 @@ fn check_agreement(part: KeyHistory<'_>, reads: Vec<usize>, findings: &mut Findi
     let (first, expected) = (reads[0], sorted(reads[0]));
     if let Some(&other) = reads[1..].iter().find(|read| sorted(**read) != expected) {
         let because = "the last reads of two processes do not see the same".to_string();
-        findings.add(AnomalyType::NoConvergence, part.name(), because, [first, other]);
+        findings.add(AnomalyType::NoConvergence, part.location(), because, [first, other]);
     }
 }

@@ -44,7 +44,7 @@ fn check_key(part: KeyHistory<'_>) -> Findings {
         let because = format!(
             "{comment_row} was acknowledged before {reply_row} was inserted, yet the read sees {reply_row} without {comment_row}"
         );
-        findings.add(AnomalyType::EarlierRowUnseen, part.name(), because, [comment, reply, read]);
+        findings.add(AnomalyType::EarlierRowUnseen, part.location(), because, [comment, reply, read]);
     }
     findings
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use check_report::words::client;
-use check_types::AnomalyType;
+use check_types::{AnomalyLocation, AnomalyType};
 use history::object::{Call, NOTHING, ObjectAction, Objects, POLLS};
 
 use super::Findings;
@@ -53,7 +53,12 @@ pub(super) fn check_offsets(history: &Objects, findings: &mut Findings) {
                     "{name} was to go on from offset {} of log {log}, but nobody had committed more than what comes before {highest}",
                     pair[1]
                 );
-                findings.add(AnomalyType::CommittedOffsetAhead, format!("log {log}"), because, [i]);
+                findings.add(
+                    AnomalyType::CommittedOffsetAhead,
+                    AnomalyLocation::Other(format!("log {log}")),
+                    because,
+                    [i],
+                );
             }
         }
     }

@@ -111,10 +111,10 @@ fn check_bounds(part: KeyHistory<'_>) -> Findings {
         let value = i128::from(call.result);
         if value < low {
             let because = format!("at least {low} had certainly been added before, and {value} was read");
-            findings.add(AnomalyType::CounterTooLow, part.name(), because, [i]);
+            findings.add(AnomalyType::CounterTooLow, part.location(), because, [i]);
         } else if value > high {
             let because = format!("at most {high} can have been added by then, and {value} was read");
-            findings.add(AnomalyType::CounterTooHigh, part.name(), because, [i]);
+            findings.add(AnomalyType::CounterTooHigh, part.location(), because, [i]);
         }
     }
     findings
@@ -129,7 +129,7 @@ fn check_monotonic_reads(part: KeyHistory<'_>) -> Findings {
         let call = &history.calls[i];
         if let Some((lower, read)) = latest.filter(|(_, read)| call.completed < history.calls[*read].invoked) {
             let because = format!("the counter only grows, but {value} had been read before the read of {lower} began");
-            findings.add(AnomalyType::CounterWentBack, part.name(), because, [i, read]);
+            findings.add(AnomalyType::CounterWentBack, part.location(), because, [i, read]);
             return findings;
         }
         if latest.is_none_or(|(_, read)| history.calls[read].invoked < call.invoked) {
@@ -225,7 +225,7 @@ fn check_convergence(part: KeyHistory<'_>) -> Findings {
             let because = format!(
                 "all acknowledged additions make {certain}, and {value} cannot come of it and the unknown ones"
             );
-            findings.add(AnomalyType::WrongSum, part.name(), because, [i]);
+            findings.add(AnomalyType::WrongSum, part.location(), because, [i]);
         }
     }
     findings

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use check_report::words::client;
-use check_types::{AnomalyType, Options};
+use check_types::{AnomalyLocation, AnomalyType, Options};
 use history::Outcome;
 use history::object::{NOTHING, ObjectAction};
 
@@ -56,13 +56,13 @@ fn check_key(part: KeyHistory<'_>, in_order: bool) -> Findings {
             (Some(_), None) if explained => {}
             (Some(&enqueue), None) => {
                 let because = format!("{value} was acknowledged, but never came out");
-                findings.add(AnomalyType::LostValue, part.name(), because, [enqueue].into_iter().chain(last_drain));
+                findings.add(AnomalyType::LostValue, part.location(), because, [enqueue].into_iter().chain(last_drain));
             }
             (None, Some(&delivery)) if !attempted => {
                 let because = format!("{value} came out, but nobody put it there");
                 findings.add(
                     AnomalyType::PhantomValue,
-                    part.name(),
+                    part.location(),
                     because,
                     enqueues.iter().copied().take(1).chain([delivery]),
                 );
@@ -122,10 +122,10 @@ fn check_producer_order(part: KeyHistory<'_>, values: &BTreeMap<i64, ValueOperat
             if let Some(late) = latest.filter(|late| calls[next.ended].completed < calls[late.begun].invoked) {
                 let producer = client(&part.history.labels, producer);
                 let because = format!("{producer} sent these in one order, and they were first delivered in the other");
-                let location = match part.name() {
-                    name if name.is_empty() => format!("producer {producer}"),
-                    name => format!("{name}, producer {producer}"),
-                };
+                let location = AnomalyLocation::Other(match part.location() {
+                    AnomalyLocation::WholeHistory => format!("producer {producer}"),
+                    key => format!("{key}, producer {producer}"),
+                });
                 findings.add(
                     AnomalyType::Reordered,
                     location,

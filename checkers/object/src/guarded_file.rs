@@ -55,7 +55,7 @@ fn check_key(part: KeyHistory<'_>) -> Findings {
             None if call.result == NOTHING => seen.push(OrderedCall { position: (i64::MIN, 0), at, call }),
             None => {
                 let because = format!("{} was read, but no write of it was taken", part.history.show(call.result));
-                findings.add(AnomalyType::PhantomRead, part.name(), because, [at]);
+                findings.add(AnomalyType::PhantomRead, part.location(), because, [at]);
             }
         }
     }
@@ -91,7 +91,7 @@ fn check_reads_against_acquires(
             format!("{own} was given token {token} after {other} had read {value}, written with token {newer}");
         return findings.add(
             AnomalyType::TokenDidNotGrow,
-            part.name(),
+            part.location(),
             because,
             BTreeSet::from([acquire.at, read.at, write.at]),
         );
@@ -110,7 +110,7 @@ fn check_reads_against_acquires(
         let witness = [&read, &acquire, &next].into_iter().chain(writes.get(&read.call.result)).chain(evidence);
         findings.add(
             AnomalyType::StaleRead,
-            part.name(),
+            part.location(),
             because,
             BTreeSet::from_iter(witness.map(|placed| placed.at)),
         );
@@ -135,16 +135,16 @@ fn writes_in_order<'a>(
     };
     let placed: BTreeMap<i64, OrderedCall<'a>> = (1..).zip(writes.iter().copied()).map(ordered).collect();
     if writes.first().is_some_and(|(_, call)| call.result == NOTHING) {
-        findings.undecided(format!("a write does not say its token, {}", part.name()));
+        findings.undecided(format!("a write does not say its token, {}", part.location()));
         return None;
     }
     if let Some(token) = unordered {
         let token = part.history.show(token);
-        findings.undecided(format!("the holder of token {token} writes several things at a time, {}", part.name()));
+        findings.undecided(format!("the holder of token {token} writes several things at a time, {}", part.location()));
         return None;
     }
     if placed.len() < writes.len() {
-        findings.undecided(format!("a value is written twice, {}", part.name()));
+        findings.undecided(format!("a value is written twice, {}", part.location()));
         return None;
     }
     Some(placed)
@@ -157,7 +157,7 @@ fn check_unique_tokens(part: KeyHistory<'_>, acquires: &[OrderedCall<'_>], findi
         if earlier != acquire.at {
             let token = part.history.show(acquire.call.result);
             let because = format!("two holders were given token {token}");
-            return findings.add(AnomalyType::TokenGivenTwice, part.name(), because, [earlier, acquire.at]);
+            return findings.add(AnomalyType::TokenGivenTwice, part.location(), because, [earlier, acquire.at]);
         }
     }
 }
@@ -212,7 +212,7 @@ fn report_order(
         (AnomalyType::TokenDidNotGrow, format!("{name} was given token {token} after {other} had {verb} token {newer}"))
     };
     let witness: BTreeSet<usize> = [early.at, late.at].into_iter().chain(acquire_of(acquires, late.call)).collect();
-    findings.add(kind, part.name(), because, witness);
+    findings.add(kind, part.location(), because, witness);
 }
 
 /// Whether it is a read that ended before the write of its value began.
@@ -242,7 +242,7 @@ fn report_read(
     if reads(early)
         && let Some(because) = late_write_reason(part, writes, value(early), value(late))
     {
-        return findings.add(AnomalyType::LateWrite, part.name(), format!("{because}: {own} read it"), witness);
+        return findings.add(AnomalyType::LateWrite, part.location(), format!("{because}: {own} read it"), witness);
     }
     let (kind, because) = match (reads(early), reads(late)) {
         (true, true) => {
@@ -257,7 +257,7 @@ fn report_read(
             format!("{own} wrote {old} after {other} had read {new} of a later holder, and it was taken"),
         ),
     };
-    findings.add(kind, part.name(), because, witness);
+    findings.add(kind, part.location(), because, witness);
 }
 
 /// Explains a stale value by its write still being open when the next holder had written.

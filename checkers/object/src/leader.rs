@@ -26,7 +26,7 @@ fn check_key(part: KeyHistory<'_>) -> Findings {
         let leader = part.history.calls[first].argument;
         if leader != call.argument {
             let because = format!("both {leader} and {} led term {}", call.argument, call.result);
-            findings.add(AnomalyType::TwoLeaders, part.name(), because, [first, i]);
+            findings.add(AnomalyType::TwoLeaders, part.location(), because, [first, i]);
         }
     }
     findings

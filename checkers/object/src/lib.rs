@@ -48,7 +48,7 @@ pub mod watch;
 use std::collections::{BTreeMap, BTreeSet};
 
 use check_report::{Anomaly, Report};
-use check_types::{AnomalyType, BUG, Options, Verdict};
+use check_types::{AnomalyFacts, AnomalyLocation, AnomalyType, BUG, Options, Verdict};
 use history::object::Objects;
 
 pub use describe::sentence;
@@ -132,7 +132,7 @@ pub struct Findings {
 #[derive(Debug)]
 struct Violation {
     kind: AnomalyType,
-    location: String,
+    location: AnomalyLocation,
     because: String,
     witness: Vec<u32>,
 }
@@ -142,7 +142,7 @@ impl Findings {
     pub(crate) fn add(
         &mut self,
         kind: AnomalyType,
-        location: String,
+        location: AnomalyLocation,
         because: String,
         witness: impl IntoIterator<Item = usize>,
     ) {
@@ -264,21 +264,19 @@ pub fn conclude(history: &Objects, model: &'static str, mut findings: Findings, 
 
 fn explain(history: &Objects, found: Violation) -> Anomaly {
     let Violation { kind, location, because, witness } = found;
-    let (location, because) = (with_names(history, location), with_names(history, because));
+    let anomaly = Anomaly::new(kind, location.map(|text| with_names(history, text)));
+    let because = with_names(history, because);
     let (hidden, shown) = witness.split_at(witness.len().saturating_sub(MAX_WITNESS_SHOWN));
     let calls = shown.iter().filter_map(|&i| history.calls.get(i as usize));
     let more = (!hidden.is_empty()).then(|| format!("({} earlier operations are not shown)", hidden.len()));
     let mut story: Vec<String> = more.into_iter().chain(calls.map(|call| sentence(history, call))).collect();
-    story.push(because);
-    let title = kind.title();
-    let full_title = if location.is_empty() { title.to_string() } else { format!("{title}, {location}") };
+    story.push(because.clone());
     Anomaly {
-        kind: kind.into(),
-        drawing: Some(draw::svg(history, &full_title, shown)),
-        title: full_title,
         story,
-        operations: Vec::new(),
+        facts: AnomalyFacts { conclusion: Some(because), ..AnomalyFacts::default() },
+        drawing: Some(draw::svg(history, &anomaly.title, shown)),
         indices: witness,
+        ..anomaly
     }
 }
 

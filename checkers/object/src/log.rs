@@ -13,7 +13,7 @@ mod visibility;
 use std::collections::{BTreeMap, BTreeSet};
 
 use check_report::words::client;
-use check_types::AnomalyType;
+use check_types::{AnomalyLocation, AnomalyType};
 use history::Outcome;
 use history::object::{KEEPS_POSITIONS, NOTHING, ObjectAction, Objects, SUBSCRIBES};
 
@@ -135,7 +135,7 @@ impl<'a> Logs<'a> {
     /// Adds a violation. Its witness also gets the polls which show that its operations committed.
     fn report(&self, findings: &mut Findings, kind: AnomalyType, log: i64, because: String, calls: &[usize]) {
         let polls = calls.iter().filter_map(|&call| self.polled_by[call]);
-        findings.add(kind, format!("log {log}"), because, calls.iter().copied().chain(polls));
+        findings.add(kind, AnomalyLocation::Other(format!("log {log}")), because, calls.iter().copied().chain(polls));
     }
 
     /// Builds the version order, and reports offsets with two values and values at two offsets.

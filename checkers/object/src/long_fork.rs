@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use check_types::{AnomalyType, Options};
+use check_types::{AnomalyLocation, AnomalyType, Options};
 use history::object::{NOTHING, ObjectAction, Objects};
 
 use super::{Exactness, Findings, Object};
@@ -38,7 +38,12 @@ fn decide(history: &Objects, _options: &Options) -> Findings {
             if let (Some(one), Some(other)) = (only_in(a, b), only_in(b, a)) {
                 let (one, other) = (keys[one], keys[other]);
                 let because = format!("one read saw key {one} and not key {other}, the other the opposite");
-                findings.add(AnomalyType::LongFork, format!("keys {one} and {other}"), because, [*i, *j]);
+                findings.add(
+                    AnomalyType::LongFork,
+                    AnomalyLocation::Other(format!("keys {one} and {other}")),
+                    because,
+                    [*i, *j],
+                );
             }
         }
     }

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use check_search::{Interval, Linearization, SequentialModel, linearize};
-use check_types::Options;
+use check_types::{AnomalyLocation, Options};
 use history::object::{Call, NEVER, ObjectAction, Objects};
 
 use super::needs::{possible_sources, shrink_with_needs};
@@ -46,7 +46,7 @@ pub fn decide(history: &Objects, options: &Options, initial: Option<i64>) -> Fin
         let needs: Vec<Vec<u32>> = (0..).zip(transactions.sources(&indices)).flat_map(parts).collect();
         shrink_with_needs(&needs, contradicts).into_iter().map(|part| part / 2).collect()
     };
-    conclude(history, linearize(&model, &intervals, options), &indices, String::new(), shrink)
+    conclude(history, linearize(&model, &intervals, options), &indices, AnomalyLocation::WholeHistory, shrink)
 }
 
 /// One access of a transaction: the register, and the value if it is a write.

@@ -3,9 +3,9 @@
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::SeqCst;
 
-use check_types::Options;
 use check_types::prefetch::prefetch;
 use check_types::sort::sort_by_key;
+use check_types::{AnomalyLocation, Options};
 use history::object::{Call, ObjectAction, Objects};
 
 use super::Findings;
@@ -70,12 +70,12 @@ impl<'a> KeyHistory<'a> {
         Some(())
     }
 
-    /// The name of the key in messages.
-    pub(crate) fn name(self) -> String {
+    /// The location of its anomalies.
+    pub(crate) fn location(self) -> AnomalyLocation {
         if !self.history.labels.has_keys() {
-            return String::new();
+            return AnomalyLocation::WholeHistory;
         }
-        format!("key {}", self.history.key_name(self.key))
+        AnomalyLocation::Key(self.history.key_name(self.key))
     }
 }
 

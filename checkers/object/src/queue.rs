@@ -142,7 +142,12 @@ impl<'a> Queue<'a> {
         for &(number, dequeue) in duplicates.iter().filter(|(number, _)| self.items[*number].enqueue != NONE) {
             let item = self.items[number];
             let because = format!("{} was enqueued once and dequeued twice", self.value(&item));
-            self.findings.add(AnomalyType::Duplicate, self.part.name(), because, item.operations().chain([dequeue]));
+            self.findings.add(
+                AnomalyType::Duplicate,
+                self.part.location(),
+                because,
+                item.operations().chain([dequeue]),
+            );
         }
         let mut failed: Option<BTreeMap<i64, usize>> = None;
         for item in &self.items {
@@ -151,10 +156,10 @@ impl<'a> Queue<'a> {
                 let failed = failed.get_or_insert_with(|| self.failed_enqueues()).get(&value).copied();
                 let because = format!("{value} was dequeued, but nobody put it there");
                 let witness = failed.into_iter().chain(item.operations());
-                self.findings.add(AnomalyType::PhantomValue, self.part.name(), because, witness);
+                self.findings.add(AnomalyType::PhantomValue, self.part.location(), because, witness);
             } else if item.dr < item.ei {
                 let because = format!("{} was dequeued before anybody began to enqueue it", self.value(item));
-                self.findings.add(AnomalyType::ValueFromTheFuture, self.part.name(), because, item.operations());
+                self.findings.add(AnomalyType::ValueFromTheFuture, self.part.location(), because, item.operations());
             }
         }
     }
@@ -252,7 +257,7 @@ impl<'a> Queue<'a> {
                     );
                     (AnomalyType::OutOfOrder, because)
                 };
-                return self.findings.add(kind, self.part.name(), because, a.operations().chain(b.operations()));
+                return self.findings.add(kind, self.part.location(), because, a.operations().chain(b.operations()));
             }
         }
     }
@@ -289,7 +294,7 @@ impl<'a> Queue<'a> {
                 let witness = cover(&occupants, call.invoked, call.completed).into_iter().chain([i as usize]);
                 let process = client(&self.part.history.labels, call.process);
                 let because = format!("{process} found the queue empty, but all the time some value was in it");
-                return self.findings.add(AnomalyType::NotEmpty, self.part.name(), because, witness);
+                return self.findings.add(AnomalyType::NotEmpty, self.part.location(), because, witness);
             }
         }
     }

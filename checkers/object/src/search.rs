@@ -2,7 +2,7 @@
 
 use base::Time;
 use check_search::{Interval, IntervalOf, Linearization, SearchResult, SequentialModel, linearize};
-use check_types::{AnomalyType, BUG, Options};
+use check_types::{AnomalyLocation, AnomalyType, BUG, Options};
 use history::object::{Call, NEVER, ObjectAction, Objects};
 
 use super::{Findings, KeyHistory, each_key, shrink};
@@ -55,7 +55,7 @@ where
         }
         _ => {}
     }
-    findings.extend(conclude(part.history, result, &indices, part.name(), || witness));
+    findings.extend(conclude(part.history, result, &indices, part.location(), || witness));
     findings
 }
 
@@ -64,18 +64,18 @@ pub(super) fn conclude(
     history: &Objects,
     result: Linearization,
     indices: &[usize],
-    location: String,
+    location: AnomalyLocation,
     shrink: impl FnOnce() -> Vec<u32>,
 ) -> Findings {
     let mut findings = Findings::default();
     match result {
         Linearization::Order(_) => {}
         Linearization::Undecided { from, at, reason } => {
-            let location = if location.is_empty() { location } else { format!(", {location}") };
+            let reason = location.after(&reason.to_string());
             let (from, at) = (Time(from), Time(at));
             findings.undecided(match history.has_times() {
-                true => format!("{reason}{location}, in the window from {from} to {at}; it is consistent up to there"),
-                false => format!("{reason}{location}"),
+                true => format!("{reason}, in the window from {from} to {at}; it is consistent up to there"),
+                false => reason,
             });
         }
         Linearization::Contradiction { at, .. } => {

@@ -91,7 +91,7 @@ impl GrowOnlySet {
     }
 
     fn check_key(&self, part: KeyHistory<'_>, findings: &mut Findings) {
-        let (history, location) = (part.history, part.name());
+        let (history, location) = (part.history, part.location());
         let mut seen: BTreeSet<i64> = BTreeSet::new();
         let mut previous: Option<usize> = None;
         // The operation of an earlier group that began last.
@@ -193,7 +193,7 @@ fn final_read(part: KeyHistory<'_>, is_any_set_read: bool) -> Findings {
         let mut calls = part.indices.iter().map(|&i| &history.calls[i as usize]);
         let is_unused = is_any_set_read && calls.all(|call| call.action == ObjectAction::Add && !call.is_ok());
         if !is_unused {
-            findings.undecided(format!("the set was never read, {}", part.name()));
+            findings.undecided(format!("the set was never read, {}", part.location()));
         }
         return findings;
     };
@@ -207,12 +207,12 @@ fn final_read(part: KeyHistory<'_>, is_any_set_read: bool) -> Findings {
         attempted.insert(call.argument);
         if call.is_ok() && !seen.contains(&call.argument) {
             let because = format!("{} was acknowledged, but the last read does not have it", call.argument);
-            findings.add(AnomalyType::LostElement, part.name(), because, [i, last]);
+            findings.add(AnomalyType::LostElement, part.location(), because, [i, last]);
         }
     }
     for element in seen.difference(&attempted) {
         let because = format!("{element} was seen, but nobody tried to add it");
-        findings.add(AnomalyType::PhantomElement, part.name(), because, [last]);
+        findings.add(AnomalyType::PhantomElement, part.location(), because, [last]);
     }
     findings
 }
@@ -228,7 +228,7 @@ struct Element {
 }
 
 fn every_read(part: KeyHistory<'_>, linearizable: bool) -> Findings {
-    let (history, location, mut findings) = (part.history, part.name(), Findings::default());
+    let (history, location, mut findings) = (part.history, part.location(), Findings::default());
     // In order of invocation, as the history is.
     let reads: Vec<usize> = part.succeeded(ObjectAction::Read).map(|(i, _)| i).collect();
     let all = elements_of(part, &reads, &mut findings);
@@ -267,14 +267,13 @@ fn every_read(part: KeyHistory<'_>, linearizable: bool) -> Findings {
         }
     }
     if stable == 0 && findings.is_empty() {
-        let comma = if location.is_empty() { "" } else { ", " };
-        findings.undecided(format!("no element was seen to stay{comma}{location}"));
+        findings.undecided(location.after("no element was seen to stay"));
     }
     findings
 }
 
 fn elements_of(part: KeyHistory<'_>, reads: &[usize], findings: &mut Findings) -> BTreeMap<i64, Element> {
-    let (history, location) = (part.history, part.name());
+    let (history, location) = (part.history, part.location());
     let mut summaries: BTreeMap<i64, Element> = BTreeMap::new();
     for i in part.indices.iter().map(|&i| i as usize).filter(|&i| history.calls[i].action == ObjectAction::Add) {
         let call = &history.calls[i];

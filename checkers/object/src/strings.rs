@@ -49,7 +49,7 @@ fn check_key(part: KeyHistory<'_>, options: &Options) -> Findings {
         }
         result => result,
     };
-    conclude(part.history, result, &indices, part.name(), shrink)
+    conclude(part.history, result, &indices, part.location(), shrink)
 }
 
 fn is_get(call: &Call) -> bool {

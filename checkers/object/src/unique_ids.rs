@@ -1,6 +1,6 @@
 //! Checks that generated ids are unique. `null` counts as an id, as in Jepsen. `O(n log n)`.
 
-use check_types::{AnomalyType, Options};
+use check_types::{AnomalyLocation, AnomalyType, Options};
 use history::object::{NOTHING, ObjectAction, Objects};
 
 use super::{Exactness, Findings, Object};
@@ -18,7 +18,12 @@ fn decide(history: &Objects, _options: &Options) -> Findings {
     for pair in given.windows(2).filter(|pair| pair[0].0 == pair[1].0) {
         let id = if pair[0].0 == NOTHING { "null".into() } else { history.show(pair[0].0) };
         let because = format!("the id {id} was given out twice");
-        findings.add(AnomalyType::DuplicateId, format!("id {id}"), because, [pair[0].1, pair[1].1]);
+        findings.add(
+            AnomalyType::DuplicateId,
+            AnomalyLocation::Other(format!("id {id}")),
+            because,
+            [pair[0].1, pair[1].1],
+        );
     }
     findings
 }

@@ -54,7 +54,7 @@ fn check_key(part: KeyHistory<'_>) -> Findings {
         for &(value, i) in log.iter().filter(|it| !repeats(it)) {
             if let Some(first) = seen.insert(value, i) {
                 let because = format!("a watcher received {value} twice");
-                findings.add(AnomalyType::DuplicateNotification, part.name(), because, [first, i]);
+                findings.add(AnomalyType::DuplicateNotification, part.location(), because, [first, i]);
                 return findings;
             }
         }
@@ -63,13 +63,13 @@ fn check_key(part: KeyHistory<'_>) -> Findings {
             let (next, from) = *after.entry(a).or_insert(((b, j), i));
             if next.0 != b {
                 let because = format!("one watcher received {} after {a}, another {b}", next.0);
-                findings.add(AnomalyType::DifferentOrder, part.name(), because, [from, next.1, i, j]);
+                findings.add(AnomalyType::DifferentOrder, part.location(), because, [from, next.1, i, j]);
                 return findings;
             }
             let (previous, to) = *before.entry(b).or_insert(((a, i), j));
             if previous.0 != a {
                 let because = format!("one watcher received {b} after {}, another after {a}", previous.0);
-                findings.add(AnomalyType::DifferentOrder, part.name(), because, [previous.1, to, i, j]);
+                findings.add(AnomalyType::DifferentOrder, part.location(), because, [previous.1, to, i, j]);
                 return findings;
             }
         }
@@ -118,14 +118,14 @@ fn check_phantoms(part: KeyHistory<'_>, logs: &[Vec<Notification>], writes: &Wri
                 let because = format!("{value} was received, but nobody wrote it");
                 findings.add(
                     AnomalyType::PhantomValue,
-                    part.name(),
+                    part.location(),
                     because,
                     attempts.get(&value).copied().into_iter().chain([i]),
                 );
             }
             Some(write) if calls[i].completed < calls[write].invoked => {
                 let because = format!("{value} was received before anybody began to write it");
-                findings.add(AnomalyType::ValueFromTheFuture, part.name(), because, [i, write]);
+                findings.add(AnomalyType::ValueFromTheFuture, part.location(), because, [i, write]);
             }
             Some(_) => {}
         }
@@ -189,7 +189,7 @@ fn check_real_time(part: KeyHistory<'_>, mut chains: Vec<Vec<Link>>, findings: &
                 let [late, early] = [chain[latest].value, link.value];
                 let because =
                     format!("{early} was written before anybody began to write {late}, but received after it");
-                return findings.add(AnomalyType::OutOfOrder, part.name(), because, witness(&chain[latest..=at]));
+                return findings.add(AnomalyType::OutOfOrder, part.location(), because, witness(&chain[latest..=at]));
             }
             latest = if link.begin >= chain[latest].begin { at } else { latest };
         }
@@ -216,7 +216,7 @@ fn check_real_time(part: KeyHistory<'_>, mut chains: Vec<Vec<Link>>, findings: &
             let because = format!("{missed} belongs between {from} and {to}, which were received without it");
             return findings.add(
                 AnomalyType::MissedNotification,
-                part.name(),
+                part.location(),
                 because,
                 &witness(&inner) | &witness(&outer),
             );
@@ -252,7 +252,7 @@ fn check_cycles(part: KeyHistory<'_>, after: &Neighbours, findings: &mut Finding
                         format!("going from each value to the next that a watcher received, {at} comes again");
                     return findings.add(
                         AnomalyType::DifferentOrder,
-                        part.name(),
+                        part.location(),
                         because,
                         cycle_operations(after, at),
                     );

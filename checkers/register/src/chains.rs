@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use check_report::AnomalyKind;
+use check_types::AnomalyType;
 
 use super::clusters::{Cluster, NONE};
 use super::decide::{ShardChecker, Suspects};
@@ -33,7 +33,7 @@ impl ShardChecker<'_> {
                 let mut ids = vec![cluster.from];
                 ids.extend(downstream(one, &next));
                 ids.extend(downstream(other, &next));
-                self.mark_invalid(cluster.key, AnomalyKind::LostUpdate, Suspects::Values(ids));
+                self.mark_invalid(cluster.key, AnomalyType::LostUpdate, Suspects::Values(ids));
             }
         }
         self.check_chains(&next);
@@ -74,7 +74,7 @@ impl ShardChecker<'_> {
             }
         }
         for (key, ids) in unreachable {
-            self.mark_invalid(key, AnomalyKind::CasCycle, Suspects::Values(ids));
+            self.mark_invalid(key, AnomalyType::CasCycle, Suspects::Values(ids));
         }
     }
 
@@ -87,7 +87,7 @@ impl ShardChecker<'_> {
             reached[id as usize] = true;
             let cluster = self.clusters.all[id as usize];
             if cluster.f < s && cluster.live() {
-                self.mark_invalid(cluster.key, AnomalyKind::StaleRead, Suspects::Values(links(latest, id, next)));
+                self.mark_invalid(cluster.key, AnomalyType::StaleRead, Suspects::Values(links(latest, id, next)));
                 downstream(id, next).into_iter().for_each(|id| reached[id as usize] = true);
                 return;
             }

@@ -4,8 +4,7 @@
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, HashMap};
 
-use check_report::AnomalyKind;
-use check_types::Options;
+use check_types::{AnomalyType, Options};
 use history::{Columns, NIL};
 use verifier::register::InstalledValue;
 
@@ -52,7 +51,7 @@ pub(super) struct KeyFailure {
 
 pub(super) enum FailureKind {
     /// The suspects contain a violation.
-    Broken(AnomalyKind, Suspects),
+    Broken(AnomalyType, Suspects),
     Undecided(String),
 }
 
@@ -97,7 +96,7 @@ impl ShardChecker<'_> {
         self.keys.name(self.part.dense(local))
     }
 
-    pub(super) fn mark_invalid(&mut self, key: u32, kind: AnomalyKind, suspects: Suspects) {
+    pub(super) fn mark_invalid(&mut self, key: u32, kind: AnomalyType, suspects: Suspects) {
         if !std::mem::replace(&mut self.clusters.keys[key as usize].broken, true) {
             let key = self.key_name(key);
             self.shard.failures.push(KeyFailure { key, what: FailureKind::Broken(kind, suspects) });
@@ -126,7 +125,7 @@ impl ShardChecker<'_> {
                     let mut tails = lengths.map(|len| &indices[end - len..end]);
                     let suspects = tails.find(|tail| witness::is_contradiction(self.columns, &indices, tail));
                     let suspects = suspects.unwrap_or(&indices[..end]).to_vec();
-                    self.mark_invalid(key, AnomalyKind::NoOrder, Suspects::Named(suspects));
+                    self.mark_invalid(key, AnomalyType::NoOrder, Suspects::Named(suspects));
                 }
                 SearchOutcome::GaveUp { at, reason } => {
                     let key = self.key_name(key);

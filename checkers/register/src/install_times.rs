@@ -9,7 +9,7 @@
 //! written too late, another value that fits in between is installed first. These times are optimal
 //! for a given order of values; if they fail, another order may still work.
 
-use check_report::AnomalyKind;
+use check_types::AnomalyType;
 use check_types::sort::sort_nearly_sorted;
 use history::{ErrorKind, Function, NIL, Outcome};
 use verifier::register::InstalledValue;
@@ -88,14 +88,14 @@ impl ShardChecker<'_> {
             misses.of(id).find(is_in_zone).map(|i| Suspects::Refused(id, i as u32))
         };
         if let Some(refused) = nearby.iter().find_map(refused) {
-            return self.mark_invalid(key, AnomalyKind::NoOrder, refused);
+            return self.mark_invalid(key, AnomalyType::NoOrder, refused);
         }
         let mut suspects = self.operations_of(nearby);
         let until = nearby.iter().map(|&id| self.clusters.all[id as usize].s).max().unwrap_or(0);
         let missed = nearby.iter().flat_map(|&id| misses.of(id)).filter(|&i| self.columns.sent[i] <= until);
         suspects.extend(missed.map(|i| i as u32));
         match witness::is_contradiction(self.columns, self.operations_of_key(key), &suspects) {
-            true => self.mark_invalid(key, AnomalyKind::NoOrder, Suspects::Named(suspects)),
+            true => self.mark_invalid(key, AnomalyType::NoOrder, Suspects::Named(suspects)),
             false => self.clusters.keys[key as usize].ambiguous = true,
         }
     }

@@ -9,10 +9,10 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use check_report::{Anomaly, AnomalyKind, explain, picture};
+use check_report::{Anomaly, explain, picture};
 use check_search::minimal;
-use check_types::BUG;
 use check_types::sort::{sort_by_key, sort_nearly_sorted};
+use check_types::{AnomalyType, BUG};
 use history::{Columns, Function, History, NIL, Outcome};
 
 use crate::exact::{self, Op, SearchOutcome, Step};
@@ -28,7 +28,7 @@ const SHRINK_BUDGET: usize = 2_000;
 /// Shrinks the suspects of one key, and confirms the result by the exact search, which shares no
 /// reasoning with the zones. `Err`: it is not a violation; the key is undecided and assize has a
 /// bug.
-pub fn confirm(history: &History, kind: AnomalyKind, suspects: &[u32]) -> Result<Anomaly, String> {
+pub fn confirm(history: &History, kind: AnomalyType, suspects: &[u32]) -> Result<Anomaly, String> {
     let columns = &history.operations;
     let Some(&first) = suspects.first() else {
         return Err("a contradiction without operations (a bug in assize)".into());
@@ -52,18 +52,18 @@ pub fn confirm(history: &History, kind: AnomalyKind, suspects: &[u32]) -> Result
     // The witness may be of a simpler kind than the original violation.
     let reads: BTreeSet<u64> = witness.iter().filter_map(|op| op.step.needs()).collect();
     let kind = match kind {
-        AnomalyKind::SplitBrain if reads.len() < 2 => AnomalyKind::StaleRead,
-        AnomalyKind::NoOrder if shrinker.is_refused(&witness) => AnomalyKind::FalseRefusal,
+        AnomalyType::SplitBrain if reads.len() < 2 => AnomalyType::StaleRead,
+        AnomalyType::NoOrder if shrinker.is_refused(&witness) => AnomalyType::FalseRefusal,
         kind => kind,
     };
-    let title = check_report::words::title(history, kind.title(), key);
-    let (mut story, drawing) =
-        (explain::explain_anomaly_in(history, kind, &operations), picture::of(history, &title, &operations));
+    let anomaly = Anomaly::new(kind, check_report::words::key_location(history, key));
+    let mut story = explain::explain_anomaly_in(history, kind, &operations);
+    let drawing = picture::of(history, &anomaly.title, &operations);
     let is_left_out = |writer: &Op| indices.binary_search(&writer.index).is_err();
     if witness.iter().any(|op| matches!(op.step, Step::Read(value) if shrinker.writers_of(value).any(is_left_out))) {
         story.push("Every other write of a value that was read had been overwritten by then, or came later.".into());
     }
-    Ok(Anomaly { kind, title, story, operations, indices, drawing })
+    Ok(Anomaly { story, operations, indices, drawing, ..anomaly })
 }
 
 /// Whether a short search shows `suspects` to be a violation. `of_key`: all operations of the key.

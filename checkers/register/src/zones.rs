@@ -1,6 +1,6 @@
 //! Builds the zones (when a value or chain must be in the register) and checks them for overlaps.
 
-use check_report::AnomalyKind;
+use check_types::AnomalyType;
 use check_types::sort::sort_nearly_sorted;
 
 use super::chains::downstream;
@@ -76,9 +76,9 @@ impl ShardChecker<'_> {
             }
             let (f, s) = if cluster.from == NONE { self.extent(id, next) } else { (cluster.f, cluster.s) };
             let failure = match cluster.writer {
-                Writer::Nobody => Some(AnomalyKind::PhantomRead),
-                Writer::Failed => Some(AnomalyKind::AbortedRead),
-                _ if f < s && f < self.columns.sent[cluster.write as usize] => Some(AnomalyKind::ReadFromTheFuture),
+                Writer::Nobody => Some(AnomalyType::PhantomRead),
+                Writer::Failed => Some(AnomalyType::AbortedRead),
+                _ if f < s && f < self.columns.sent[cluster.write as usize] => Some(AnomalyType::ReadFromTheFuture),
                 _ => None,
             };
             if let Some(kind) = failure {
@@ -106,7 +106,7 @@ impl ShardChecker<'_> {
                 let conflict = if zone.forward { zone.low < until } else { zone.high < until };
                 if conflict {
                     let kind =
-                        if zone.forward && holder != key { AnomalyKind::SplitBrain } else { AnomalyKind::StaleRead };
+                        if zone.forward && holder != key { AnomalyType::SplitBrain } else { AnomalyType::StaleRead };
                     self.mark_invalid(key, kind, Suspects::Chains([holder, zone.cluster]));
                 }
                 if zone.forward && zone.high > until {

@@ -3,30 +3,27 @@
 use std::collections::BTreeMap;
 
 use base::Time;
+use check_types::AnomalyType;
 use history::{Function, History, NIL, Operation, Outcome};
 
-use crate::AnomalyKind;
 use crate::words::Words;
 
-#[doc(hidden)]
-pub use crate::compat::explain::*;
-
 /// Explains why the operations (of one key, in order of invocation) contradict each other.
-pub fn explain_anomaly(kind: AnomalyKind, operations: &[Operation]) -> Vec<String> {
+pub fn explain_anomaly(kind: AnomalyType, operations: &[Operation]) -> Vec<String> {
     explain_anomaly_in(&History::default(), kind, operations)
 }
 
 /// Like [`explain_anomaly`], but with the names that `history` gives to values and processes.
-pub fn explain_anomaly_in(history: &History, kind: AnomalyKind, operations: &[Operation]) -> Vec<String> {
+pub fn explain_anomaly_in(history: &History, kind: AnomalyType, operations: &[Operation]) -> Vec<String> {
     let words = Words::of(history);
     match kind {
-        AnomalyKind::PhantomRead => phantom(words, operations),
-        AnomalyKind::AbortedRead => aborted(words, operations),
-        AnomalyKind::ReadFromTheFuture => future(words, operations),
-        AnomalyKind::LostUpdate => lost_update(words, operations),
-        AnomalyKind::StaleRead | AnomalyKind::SplitBrain => two_values(words, operations),
-        AnomalyKind::FalseRefusal => false_refusal(words, operations),
-        AnomalyKind::CasCycle | AnomalyKind::NoOrder | AnomalyKind::Object(_) | AnomalyKind::Isolation => None,
+        AnomalyType::PhantomRead => phantom(words, operations),
+        AnomalyType::AbortedRead => aborted(words, operations),
+        AnomalyType::ReadFromTheFuture => future(words, operations),
+        AnomalyType::LostUpdate => lost_update(words, operations),
+        AnomalyType::StaleRead | AnomalyType::SplitBrain => two_values(words, operations),
+        AnomalyType::FalseRefusal => false_refusal(words, operations),
+        _ => None,
     }
     .unwrap_or_else(|| no_order(words, operations))
 }

@@ -4,11 +4,11 @@
 
 use std::collections::BTreeSet;
 
-use check_types::Class;
+use check_types::{AnomalyType, Class};
 use history::txn::{INITIAL, MicroOp, MicroOpKind, NEVER, Transactions, UNREAD};
 use history::{Columns, Function, History, NIL, Outcome};
 
-use crate::{Anomaly, AnomalyKind, Report};
+use crate::{Anomaly, Report};
 
 /// Where the user sets the initial value of registers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ impl InitialSetting {
 
 /// Adds the hint to a phantom read whose value may have been the initial one.
 pub fn suggest_initial(report: &mut Report, history: &History, setting: InitialSetting) {
-    let unwritten = |anomaly: &&mut Anomaly| anomaly.kind == AnomalyKind::PhantomRead;
+    let unwritten = |anomaly: &&mut Anomaly| anomaly.kind == AnomalyType::PhantomRead;
     let Some(anomaly) = report.anomalies.iter_mut().find(unwritten) else { return };
     let seen = anomaly.operations.iter().find_map(|op| match op.request.function {
         Function::Read => Some((op.request.key, op.completion.result)),
@@ -50,18 +50,20 @@ pub fn suggest_initial(report: &mut Report, history: &History, setting: InitialS
     let columns = &history.operations;
     if is_read_before_writes_only(columns, key, value) && is_only_unwritten_value(columns, value) {
         anomaly.story.push(setting.hint(&history.value_name(value)));
+        anomaly.facts.has_initial_hint = true;
     }
 }
 
 /// Like [`suggest_initial`], for transactions on registers.
 pub fn suggest_initial_of_transactions(report: &mut Report, history: &Transactions) {
-    let Some(anomaly) = report.anomalies.iter_mut().find(|anomaly| anomaly.title == Class::GarbageRead.name()) else {
-        return;
-    };
+    let unwritten =
+        |anomaly: &&mut Anomaly| anomaly.facts.transactions.is_some_and(|it| it.class == Class::GarbageRead);
+    let Some(anomaly) = report.anomalies.iter_mut().find(unwritten) else { return };
     let reads = anomaly.indices.iter().flat_map(|t| history.ops(*t)).filter(|op| op.kind == MicroOpKind::Read);
     let unwritten = |op: &&MicroOp| op.value < INITIAL && is_read_first(history, op);
     if let Some(op) = reads.clone().find(unwritten).filter(|op| is_only_unwritten_version(history, op.value)) {
         anomaly.story.push(InitialSetting::Option.hint(&history.value(op.value)));
+        anomaly.facts.has_initial_hint = true;
     }
 }
 

@@ -7,11 +7,10 @@
 
 #![forbid(unsafe_code)]
 
-mod compat;
 pub mod explain;
 pub mod initial;
 pub mod picture;
 mod report;
 pub mod words;
 
-pub use report::{Anomaly, AnomalyKind, Isolation, IsolationAnomaly, Report};
+pub use report::{Anomaly, Isolation, IsolationAnomaly, Report};

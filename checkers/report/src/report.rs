@@ -1,6 +1,6 @@
 //! What a check returns: the verdict, the anomalies with their witnesses, and the proof.
 
-use check_types::{AnomalyType, Commits, TxnAnomaly, Verdict};
+use check_types::{AnomalyFacts, AnomalyLocation, AnomalyType, Commits, TxnAnomaly, Verdict};
 use history::Operation;
 
 /// The result of a check.
@@ -65,8 +65,9 @@ impl Report {
         let shorten = |text: &mut String| *text = history::excerpt(text).into_owned();
         let found = self.isolation.iter_mut().flat_map(|isolation| &mut isolation.found);
         for anomaly in self.anomalies.iter_mut().chain(found.filter_map(|found| found.witness.as_mut())) {
-            shorten(&mut anomaly.title);
-            anomaly.story.iter_mut().for_each(shorten);
+            anomaly.location = std::mem::take(&mut anomaly.location).map(|text| history::excerpt(&text).into_owned());
+            anomaly.title = anomaly.location.after(&anomaly.name);
+            anomaly.story.iter_mut().chain(&mut anomaly.facts.conclusion).for_each(shorten);
         }
         if let Verdict::Unknown { reason } = &mut self.verdict {
             shorten(reason);
@@ -75,61 +76,21 @@ impl Report {
     }
 }
 
-/// The kind of contradiction. Its successor is [`AnomalyType`]: see [`Anomaly::anomaly_type`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum AnomalyKind {
-    /// A read returned a value that nobody wrote.
-    PhantomRead,
-    /// A read returned the value of a write that failed.
-    AbortedRead,
-    /// A read returned before the write of its value was invoked.
-    ReadFromTheFuture,
-    /// A read returned a value that had been overwritten before it was invoked.
-    StaleRead,
-    /// A value was seen again after another had replaced it.
-    SplitBrain,
-    /// Two compare-and-sets replaced the same value.
-    LostUpdate,
-    /// Compare-and-sets that wait for each other's values.
-    CasCycle,
-    /// A compare-and-set failed although the value that it expected was there all the time.
-    FalseRefusal,
-    /// No order of the operations explains what was seen.
-    NoOrder,
-    /// A contradiction of an object other than a register, as its checker names it.
-    Object(&'static str),
-    /// Transactions that an isolation level forbids; the title has the name of the anomaly.
-    Isolation,
-}
-
-impl AnomalyKind {
-    /// The name in reports.
-    pub fn title(self) -> &'static str {
-        match self {
-            AnomalyKind::PhantomRead => AnomalyType::PhantomRead.title(),
-            AnomalyKind::AbortedRead => AnomalyType::AbortedRead.title(),
-            AnomalyKind::ReadFromTheFuture => AnomalyType::ReadFromTheFuture.title(),
-            AnomalyKind::StaleRead => AnomalyType::StaleRead.title(),
-            AnomalyKind::SplitBrain => AnomalyType::SplitBrain.title(),
-            AnomalyKind::LostUpdate => AnomalyType::LostUpdate.title(),
-            AnomalyKind::CasCycle => AnomalyType::CasCycle.title(),
-            AnomalyKind::FalseRefusal => AnomalyType::FalseRefusal.title(),
-            AnomalyKind::NoOrder => AnomalyType::NoOrder.title(),
-            AnomalyKind::Object(title) => title,
-            AnomalyKind::Isolation => AnomalyType::IsolationAnomaly.title(),
-        }
-    }
-}
-
 /// One reason why a history is invalid.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Anomaly {
-    /// Its kind.
-    pub kind: AnomalyKind,
-    /// The kind and where: `stale read, key 3`.
+    /// Its stable kind.
+    pub kind: AnomalyType,
+    /// What it is called: the title of its kind, or something more exact, such as `G2-item`.
+    pub name: String,
+    /// Where it is.
+    pub location: AnomalyLocation,
+    /// The name and the location, for people: `stale read, key 3`.
     pub title: String,
     /// The explanation, in sentences.
     pub story: Vec<String>,
+    /// What the explanation says, as data.
+    pub facts: AnomalyFacts,
     /// The witness: operations that violate the model by themselves, in order of invocation.
     pub operations: Vec<Operation>,
     /// Their indices in the checked history.
@@ -139,6 +100,26 @@ pub struct Anomaly {
 }
 
 impl Anomaly {
+    /// An anomaly that is called after its kind, without an explanation or a witness.
+    pub fn new(kind: AnomalyType, location: AnomalyLocation) -> Anomaly {
+        Anomaly::named(kind, kind.title(), location)
+    }
+
+    /// The same with a more exact name.
+    pub fn named(kind: AnomalyType, name: &str, location: AnomalyLocation) -> Anomaly {
+        Anomaly {
+            kind,
+            name: name.to_string(),
+            title: location.after(name),
+            location,
+            story: Vec::new(),
+            facts: AnomalyFacts::default(),
+            operations: Vec::new(),
+            indices: Vec::new(),
+            drawing: None,
+        }
+    }
+
     /// The witness as a self-contained SVG that is legible on light and dark backgrounds.
     pub fn svg(&self) -> String {
         self.drawing.clone().unwrap_or_else(|| crate::picture::svg(&self.title, &self.operations))

@@ -2,6 +2,7 @@
 //! the history's source, and leaves out what the source does not record.
 
 use base::Time;
+use check_types::AnomalyLocation;
 use history::{Function, History, Labels, NIL, Operation, Outcome};
 
 /// A process by the name that its source gives it: `process 9`, `process "reader"`.
@@ -16,9 +17,9 @@ pub fn client(labels: &Labels, number: u32) -> String {
     if labels.has_nodes() && name == number.to_string() { format!("p{number}") } else { process(&name) }
 }
 
-/// The title of an anomaly: `stale read, key 1`; without the key where the history has none.
-pub fn title(history: &History, what: &str, key: u32) -> String {
-    if history.labels.has_keys() { format!("{what}, key {}", history.key_name(key)) } else { what.to_string() }
+/// The location of an anomaly of one key. A history without keys has only one register.
+pub fn key_location(history: &History, key: u32) -> AnomalyLocation {
+    if history.labels.has_keys() { AnomalyLocation::Key(history.key_name(key)) } else { AnomalyLocation::WholeHistory }
 }
 
 /// Formats operations on registers with the names of their history.

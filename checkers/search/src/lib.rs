@@ -5,7 +5,6 @@
 
 mod beam;
 mod best_first;
-mod compat;
 mod cursor;
 mod frontier;
 mod kinds;

@@ -23,7 +23,6 @@
 #![forbid(unsafe_code)]
 
 mod append;
-mod compat;
 mod counter;
 mod dispatch;
 mod frontier;
@@ -40,8 +39,6 @@ use std::fmt;
 use check_types::Verdict;
 
 pub use append::{AppendStream, Step};
-#[doc(hidden)]
-pub use compat::*;
 pub use dispatch::OnlineChecker;
 pub use object::ObjectStream;
 pub use register::RegisterStream;

@@ -21,7 +21,7 @@ use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
 
 use base::Fingerprint;
-use check_report::AnomalyKind;
+use check_types::AnomalyType;
 use history::{Completion, ErrorKind, Function, NIL, Outcome, Request};
 
 use super::open::OpenOperations;
@@ -90,7 +90,7 @@ struct RegisterValue {
 
 /// A violation on one key.
 struct Violation {
-    kind: AnomalyKind,
+    kind: AnomalyType,
     because: String,
 }
 
@@ -237,10 +237,10 @@ impl RegisterState {
     fn observe(&mut self, value: u64, span: Span) -> StepResult {
         let Some(index) = self.find(value) else {
             let (kind, because) = match value {
-                NIL => (AnomalyKind::StaleRead, "although the key had been written before this began"),
+                NIL => (AnomalyType::StaleRead, "although the key had been written before this began"),
                 _ => {
                     let because = "which nobody had written, or which had been overwritten before this began";
-                    (AnomalyKind::PhantomRead, because)
+                    (AnomalyType::PhantomRead, because)
                 }
             };
             return Err(Violation { kind, because: because.to_string() });
@@ -250,15 +250,15 @@ impl RegisterState {
         let RegisterValue { zone, replaced_at, missed_by, .. } = self.values[index];
         if replaced_at < span.invoked {
             let because = "although a compare-and-set had replaced it before this began".to_string();
-            return Err(Violation { kind: AnomalyKind::StaleRead, because });
+            return Err(Violation { kind: AnomalyType::StaleRead, because });
         }
         if missed_by < span.invoked {
             let because = "although a compare-and-set had failed to find it before this began".to_string();
-            return Err(Violation { kind: AnomalyKind::NoOrder, because });
+            return Err(Violation { kind: AnomalyType::NoOrder, because });
         }
         if self.zones.raise(zone, latest) && self.zones.is_overwritten(zone, latest) {
             let because = "although a newer value had been seen before this began".to_string();
-            return Err(Violation { kind: AnomalyKind::StaleRead, because });
+            return Err(Violation { kind: AnomalyType::StaleRead, because });
         }
         Ok(())
     }
@@ -282,15 +282,15 @@ impl RegisterState {
             let Some(before) = self.find(from) else {
                 let from = format_value(from);
                 let because = format!("which needs {from}, and nobody had written that, or it had been overwritten");
-                return Err(Violation { kind: AnomalyKind::PhantomRead, because });
+                return Err(Violation { kind: AnomalyType::PhantomRead, because });
             };
             if path.contains(&before) {
                 let because = "which needs itself to have been written before".to_string();
-                return Err(Violation { kind: AnomalyKind::CasCycle, because });
+                return Err(Violation { kind: AnomalyType::CasCycle, because });
             }
             if self.values[before].replaced_at != NEVER {
                 let because = format!("but {} had been replaced by another compare-and-set", format_value(from));
-                return Err(Violation { kind: AnomalyKind::LostUpdate, because });
+                return Err(Violation { kind: AnomalyType::LostUpdate, because });
             }
             path.push(before);
             zone = self.values[before].zone;
@@ -320,7 +320,7 @@ impl RegisterState {
             let missed_by = value.missed_by;
             if missed_by < self.values[path[i - 1]].written {
                 let because = "although one that failed before had not found what this one found".to_string();
-                return Err(Violation { kind: AnomalyKind::NoOrder, because });
+                return Err(Violation { kind: AnomalyType::NoOrder, because });
             }
         }
         Ok(())
@@ -331,7 +331,7 @@ impl RegisterState {
         let Some(index) = self.find(value) else { return Ok(()) };
         if self.values[index].zone != NEVER {
             let because = format!("failed to write {}, which had been seen", format_value(value));
-            return Err(Violation { kind: AnomalyKind::AbortedRead, because });
+            return Err(Violation { kind: AnomalyType::AbortedRead, because });
         }
         self.values.swap_remove(index);
         self.rebuild_indices();
@@ -349,7 +349,7 @@ impl RegisterState {
         if self.zones.is_last(zone) && self.values.iter().all(|value| value.zone != NEVER) {
             let because =
                 format!("did not find {}, which had been seen, and nothing can have replaced it", format_value(value));
-            return Err(Violation { kind: AnomalyKind::NoOrder, because });
+            return Err(Violation { kind: AnomalyType::NoOrder, because });
         }
         let missed_by = &mut self.values[index].missed_by;
         *missed_by = span.now.min(*missed_by);

@@ -18,7 +18,6 @@
 #![forbid(unsafe_code)]
 
 pub(crate) mod append;
-mod compat;
 pub(crate) mod cycles;
 pub mod explain;
 pub(crate) mod facts;
@@ -130,7 +129,7 @@ impl TxnReport {
         let found = |(name, count): (&String, &usize)| IsolationAnomaly {
             name: name.clone(),
             count: *count,
-            witness: witnesses.iter().map(|(witness, _)| witness).find(|witness| witness.title == *name).cloned(),
+            witness: witnesses.iter().map(|(witness, _)| witness).find(|witness| witness.name == *name).cloned(),
         };
         Isolation {
             levels: self.levels.iter().map(|(level, verdict)| (level.name, verdict.clone())).collect(),

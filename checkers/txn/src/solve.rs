@@ -40,9 +40,6 @@ use problem::Problem;
 use saturate::{Graph, Saturation};
 use search::SearchOutcome;
 
-#[doc(hidden)]
-pub use crate::compat::solve::*;
-
 /// Whether the transactions have an order of one form and variant.
 #[derive(Clone, Debug)]
 pub enum Solution {

@@ -9,8 +9,6 @@ mod causal;
 mod reads;
 pub(super) mod windows;
 
-#[doc(hidden)]
-pub use crate::compat::weak::*;
 pub use reads::{NOBODY, Reads};
 
 use check_types::{Edge, EdgeKind};

@@ -7,10 +7,10 @@
 
 use std::cell::Cell;
 
-use check_report::{Anomaly, AnomalyKind};
+use check_report::Anomaly;
 use check_search::minimal;
 use check_types::sort::sort_by_key;
-use check_types::{Edge, EdgeKind, Options, TxnAnomaly};
+use check_types::{AnomalyFacts, AnomalyLocation, AnomalyType, Edge, EdgeKind, Options, TransactionFacts, TxnAnomaly};
 use history::txn::Transactions;
 
 use super::explain::show_transaction;
@@ -38,13 +38,14 @@ pub struct Witness {
 impl Witness {
     /// Explains and draws the witness, with indices into the whole history.
     pub fn to_anomaly(&self) -> Anomaly {
+        let TxnAnomaly { class, variant, .. } = self.anomaly;
+        let transactions = Some(TransactionFacts { class, variant, is_cycle: !self.anomaly.cycle.is_empty() });
         Anomaly {
-            kind: AnomalyKind::Isolation,
-            title: self.anomaly.name(),
             story: self.anomaly.story.clone(),
-            operations: Vec::new(),
+            facts: AnomalyFacts { transactions, ..AnomalyFacts::default() },
             indices: self.part.to_global(&self.anomaly.transactions),
             drawing: Some(picture::svg(&self.part.history, &self.anomaly)),
+            ..Anomaly::named(AnomalyType::IsolationAnomaly, &self.anomaly.name(), AnomalyLocation::WholeHistory)
         }
     }
 }

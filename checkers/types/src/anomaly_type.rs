@@ -232,6 +232,23 @@ anomaly_types! {
 }
 
 impl AnomalyType {
+    /// Whether it is one of the kinds that the checkers of registers find key by key.
+    pub fn is_of_one_register(self) -> bool {
+        use AnomalyType::*;
+        matches!(
+            self,
+            PhantomRead
+                | AbortedRead
+                | ReadFromTheFuture
+                | StaleRead
+                | SplitBrain
+                | LostUpdate
+                | CasCycle
+                | FalseRefusal
+                | NoOrder
+        )
+    }
+
     /// Whether acknowledged data is missing.
     pub fn is_loss(self) -> bool {
         use AnomalyType::*;

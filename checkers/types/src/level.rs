@@ -30,9 +30,6 @@ use Class::{
 };
 use Variant::{Plain, Process, Realtime};
 
-#[doc(hidden)]
-pub use crate::compat::level::*;
-
 macro_rules! levels {
     ($($name:literal $([$($alias:literal),*])?: $summary:literal, [$($class:ident $variant:ident),*], above [$($above:literal),*];)+) => {
         /// Every level, weaker ones before those that contain them.

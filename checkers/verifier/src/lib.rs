@@ -23,7 +23,6 @@
 mod causes;
 mod classes;
 pub mod closed;
-mod compat;
 pub mod convergence;
 pub mod counter;
 pub mod cycle;

@@ -16,9 +16,6 @@ use history::{Columns, ErrorKind, Function, History, NIL, Outcome};
 use super::causes::SessionProgress;
 use super::file::Flaw;
 
-#[doc(hidden)]
-pub use crate::compat::register::*;
-
 /// A value and the time at which it was installed. Rows are grouped by key and sorted by time; each
 /// key's first row is `NIL` since 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

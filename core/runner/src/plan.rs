@@ -405,5 +405,5 @@ pub(crate) fn model(objectives: &[Objective]) -> &str {
 /// The online checker of a workload; `None` if only whole histories of it can be checked.
 pub(crate) fn online_checker_for(workload: &Workload, objectives: &[Objective]) -> Option<OnlineChecker> {
     let name = if workload.is_of_registers() { "register" } else { workload.name };
-    OnlineChecker::of(name, model(objectives))
+    OnlineChecker::for_workload(name, model(objectives))
 }

@@ -59,8 +59,8 @@ fn a_new_backend_and_a_new_driver_need_no_change_to_the_core() {
         runner::execute(&REGISTRY, RunRequest::new(plan, runs.path(), &stop), &mut |_| {}).unwrap()
     };
     let (durable, volatile) = (run(true), run(false));
-    assert_eq!((durable.verdict, durable.testbed.as_str()), (Verdict::Valid, "memory"), "{:?}", durable.reasons);
-    assert!(durable.faults[0].proven);
+    assert_eq!((durable.verdict, durable.info.testbed.as_str()), (Verdict::Valid, "memory"), "{:?}", durable.reasons);
+    assert!(durable.scope.faults[0].proven);
     assert_eq!(volatile.verdict, Verdict::Invalid, "the kill erases acknowledged writes");
 }
 
@@ -105,12 +105,16 @@ fn a_new_tool_brings_its_section_and_its_result() {
     let within = run("password = 'hunter22'");
     assert_eq!(within.verdict, Verdict::Valid, "{:?}", within.reasons);
     assert!(within.notes.contains(&"the budget is 1000 operations".to_string()), "{:?}", within.notes);
-    assert!(within.plan.contains("[budget]\npassword = \"[redacted]\"\noperations = 1000\n"), "{}", within.plan);
+    assert!(
+        within.reproduction.plan.contains("[budget]\npassword = \"[redacted]\"\noperations = 1000\n"),
+        "{}",
+        within.reproduction.plan
+    );
 
     let beyond = run("operations = 10");
     let failed = beyond.checks.iter().filter(|check| check.verdict == Verdict::Invalid);
     assert_eq!(Vec::from_iter(failed.map(|check| check.model.as_str())), ["budget"]);
-    let folder = runner::Folder::open(beyond.folder.as_ref()).unwrap();
+    let folder = runner::Folder::open(beyond.info.folder.as_ref()).unwrap();
     assert_eq!(runner::analysis::results(&REGISTRY, &folder).unwrap().verdict, Verdict::Invalid, "also later");
 
     let wrong = read("operation = 10").err().expect("no such setting").to_string();
@@ -248,14 +252,14 @@ fn a_new_fault_brings_its_mechanism() {
         runner::execute(&REGISTRY, RunRequest::new(plan, runs.path(), &stop), &mut |_| {}).unwrap()
     };
     let injected = run("memory");
-    let fault = &injected.faults[0];
+    let fault = &injected.scope.faults[0];
     assert!(fault.proven && fault.kind == "amnesia");
     assert_eq!(fault.evidence, ["n1 forgot its keys", "they are back"]);
     assert_eq!(injected.verdict, Verdict::Invalid);
 
     let left_out = run("plain");
     assert_eq!(left_out.verdict, Verdict::Unknown, "{:?}", left_out.reasons);
-    assert_eq!(left_out.left_out[0].why, "this testbed has no mechanism for it");
+    assert_eq!(left_out.scope.left_out[0].why, "this testbed has no mechanism for it");
 }
 
 struct ToyDeployment(DeploymentInfo);

@@ -16,9 +16,6 @@ pub use subject::Subject;
 pub use verifier::{Certificate, CertifiedAnomaly, IndexList, Proof, ProofStatus, Rejection};
 pub use verifier::{cycle, isolation, object, register, single, transaction, witness};
 
-#[doc(hidden)]
-pub use crate::compat::certificate::*;
-
 /// Verifies a certificate against its history, using only the definition of the model. Takes linear
 /// time, except for the few operations of a witness, whose orders are all tried.
 pub fn verify(subject: &Subject, certificate: &Certificate) -> Result<ProofStatus, Rejection> {

@@ -93,7 +93,6 @@
 #![forbid(unsafe_code)]
 
 pub mod certificate;
-mod compat;
 mod lost;
 pub mod sequential;
 pub mod workload;
@@ -116,15 +115,15 @@ pub mod object {
 
 pub use check_consistency::model::{LINEARIZABLE, MODELS, Model, check};
 pub use check_object::log::LogRemarks;
-pub use check_report::initial::InitialSetting;
-pub use check_report::{Anomaly, AnomalyKind, Isolation, IsolationAnomaly, Report, explain, picture};
+pub use check_report::{Anomaly, Isolation, IsolationAnomaly, Report, explain, picture};
 #[doc(inline)]
 pub use check_stream as stream;
 #[doc(inline)]
 pub use check_txn as txn;
-pub use check_types::{AnomalyType, Limit, Options, Verdict};
-#[doc(hidden)]
-pub use compat::*;
+pub use check_types::{
+    AnomalyFacts, AnomalyLocation, AnomalyType, Limit, Options, RequestFacts, TransactionFacts, Verdict,
+    ViolationFacts, WrongField,
+};
 pub use lost::{Loss, LostWrite, forgotten_commits, losses, losses_with_retention, lost_writes};
 pub use object::{OBJECTS, Object, check_object};
 pub use sequential::{SequentialModel, assert_linearizable};

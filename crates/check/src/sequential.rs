@@ -46,6 +46,3 @@ pub use check_search::{
     Budget, Interval, IntervalOf, Linearization, Recording, SearchResult, SequentialModel, assert_linearizable,
     contradiction, linearize,
 };
-
-#[doc(hidden)]
-pub use crate::compat::sequential::*;

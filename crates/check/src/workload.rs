@@ -10,7 +10,6 @@
 //!   likeliest; [`detect_and_check`] checks a history as each of them.
 
 mod api;
-mod conclusion;
 mod custom;
 mod detect;
 mod files;
@@ -39,9 +38,6 @@ pub use detect::detect_and_check;
 pub use object::RETENTION;
 pub use recognise::{Interpretation, interpretations, recognise};
 pub use verifier::observed;
-
-#[doc(hidden)]
-pub use crate::compat::workload::*;
 
 /// What to check a history for, and how.
 #[derive(Clone, Debug, Default)]

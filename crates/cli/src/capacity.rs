@@ -173,9 +173,9 @@ struct ScenarioLoad {
 
 impl ScenarioLoad {
     fn new(rate: f64, results: &report::RunResults) -> Option<ScenarioLoad> {
-        let users = &results.over_time.users;
+        let users = &results.performance.over_time.users;
         let mean = users.iter().sum::<f64>() / users.len() as f64;
-        (!users.is_empty()).then_some(ScenarioLoad { rate, requests: results.rate.achieved, users: mean })
+        (!users.is_empty()).then_some(ScenarioLoad { rate, requests: results.load.rate.achieved, users: mean })
     }
 }
 
@@ -201,13 +201,16 @@ impl<'a> CapacityRunner<'a> {
         let CapacityRequest { options, stop, .. } = self.request;
         self.plan.search(RunSeries::new(options.seed.unwrap_or(1), &options.runs, stop), &mut |attempt, results| {
             self.request.print_line(&line(attempt, results));
-            self.error_shares.push(results.availability.map_or(0.0, |answered| 1.0 - answered));
+            self.error_shares.push(results.load.availability.map_or(0.0, |answered| 1.0 - answered));
             if let Some(step) = self.plan.refused_step(results) {
-                self.refused = Some((step, results.error_messages.first().map_or(String::new(), |it| it.kind.clone())));
+                self.refused =
+                    Some((step, results.breakdown.error_messages.first().map_or(String::new(), |it| it.kind.clone())));
             } else if attempt.outcome == RateOutcome::Passed {
                 self.passed_load = ScenarioLoad::new(attempt.rate, results);
             } else {
-                self.bottlenecks.extend(results.diagnosis.bottleneck.clone().map(|it| (it, results.folder.clone())));
+                self.bottlenecks.extend(
+                    results.performance.diagnosis.bottleneck.clone().map(|it| (it, results.info.folder.clone())),
+                );
             }
             crate::run::show_node_exit(results);
         })
@@ -351,7 +354,7 @@ fn outcome_name(outcome: &RateOutcome) -> (&'static str, Option<&str>) {
 fn line(attempt: &RateAttempt, results: &report::RunResults) -> String {
     let (outcome, reason) = outcome_name(&attempt.outcome);
     let reason = reason.map(|reason| format!("; {reason}")).unwrap_or_default();
-    let length = show_duration(Duration::from_millis((results.load_seconds * 10.0).round() as u64 * 100));
+    let length = show_duration(Duration::from_millis((results.load.load_seconds * 10.0).round() as u64 * 100));
     format!("{:>11}  {outcome:<9}  {} over {length}{reason}", show_rate(attempt.rate), results.latency_line())
 }
 

@@ -72,7 +72,7 @@ pub fn command(options: &ReplayOptions) -> CliResult {
     drop(line);
     let (folder, results) = match outcome {
         Err(RunError::Interrupted { folder }) if !stop.is_set() => (folder, None),
-        outcome => outcome.map(|results| (results.folder.clone(), Some(results)))?,
+        outcome => outcome.map(|results| (results.info.folder.clone(), Some(results)))?,
     };
     let replay = Folder::open(Path::new(&folder)).map_err(RunError::from)?;
     let mut difference = RunDifference::between(&original, &replay)?;

@@ -205,8 +205,8 @@ impl Series<'_> {
     /// The plan may be that of a run folder, whose run it is meant to repeat.
     fn compare_with_stored_run(&self, results: &report::RunResults) {
         if let Some(stored) = &self.stored_run
-            && results.testbed == virtual_backend::NAME
-            && let Ok(run) = Folder::open(Path::new(&results.folder))
+            && results.info.testbed == virtual_backend::NAME
+            && let Ok(run) = Folder::open(Path::new(&results.info.folder))
         {
             note_other_versions(stored, &run);
         }
@@ -242,7 +242,7 @@ impl Series<'_> {
             println!("{} seed {}{without}{reason}", results.verdict.name(), results.seed);
             show_node_exit(results);
             if !self.options.quiet && results.exit_code != 0 {
-                println!("  report  {}/report.html", results.folder);
+                println!("  report  {}/report.html", results.info.folder);
             }
             return;
         }
@@ -337,13 +337,11 @@ fn with_program(results: &report::RunResults) -> report::RunResults {
     if sut::find_program("assize").is_some() || !called.contains('/') {
         return results;
     }
-    for command in &mut results.repeat {
+    for command in &mut results.reproduction.repeat {
         if let Some(rest) = command.command.strip_prefix("assize ") {
             command.command = format!("{} {rest}", runner::folder::shell_word(&called));
         }
     }
-    let repeat = results.repeat.first().map(|command| command.command.clone()).unwrap_or_default();
-    results.problems.iter_mut().filter(|problem| !problem.repeat.is_empty()).for_each(|p| p.repeat.clone_from(&repeat));
     results
 }
 

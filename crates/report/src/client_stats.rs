@@ -26,10 +26,10 @@ impl RunResults {
         for (kind, (count, first)) in &clients.incidents {
             let explanation = if first.is_empty() { String::new() } else { format!(" (the first: {first})") };
             self.notes.push(format!("{kind}: {}{explanation}", show_count(*count)));
-            self.incidents.push(ErrorCount { kind: kind.clone(), count: *count });
+            self.breakdown.incidents.push(ErrorCount { kind: kind.clone(), count: *count });
         }
-        let error_bar = clients.error_bar.as_ref().filter(|_| !self.trusted && measured.latency.count() > 0);
-        self.best_case = error_bar.map(|error_bar| {
+        let error_bar = clients.error_bar.as_ref().filter(|_| !self.trust.trusted && measured.latency.count() > 0);
+        self.load.best_case = error_bar.map(|error_bar| {
             let [p50, p90, p99, p999, max] = [0.5, 0.9, 0.99, 0.999, 1.0]
                 .map(|quantile| Some(error_bar.least_latency(&measured.latency, quantile).into()));
             let rate =
@@ -53,6 +53,6 @@ impl RunResults {
         };
         let mut table = MetricTable::new("request times", &["count", "p50 ms", "p90 ms", "p99 ms", "max ms"]);
         table.rows = all.filter(|(_, times)| times.count() > 0).map(row).collect();
-        self.tables.extend((!table.rows.is_empty()).then_some(table));
+        self.extras.tables.extend((!table.rows.is_empty()).then_some(table));
     }
 }

@@ -17,8 +17,6 @@ mod text;
 use measure::{Paired, Unpaired};
 use serde::Serialize;
 
-#[doc(hidden)]
-pub use crate::compat::compare::*;
 use crate::results::{Micros, RecoveryState, RunResults, Verdict};
 pub use changes::CompareChanges;
 pub use gate::{CompareGate, GateResult};
@@ -107,56 +105,56 @@ const METRICS: &[MetricSpec] = &[
         name: "ok rate",
         unit: "/s",
         more_is_better: true,
-        value: |results| Some(results.rate.achieved),
+        value: |results| Some(results.load.rate.achieved),
     },
     MetricSpec {
         key: "p50",
         name: "p50",
         unit: "us",
         more_is_better: false,
-        value: |results| results.latency_us.p50.map(Micros::or_infinity),
+        value: |results| results.load.latency_us.p50.map(Micros::or_infinity),
     },
     MetricSpec {
         key: "p99",
         name: "p99",
         unit: "us",
         more_is_better: false,
-        value: |results| results.latency_us.p99.map(Micros::or_infinity),
+        value: |results| results.load.latency_us.p99.map(Micros::or_infinity),
     },
     MetricSpec {
         key: "records",
         name: "records",
         unit: "/s",
         more_is_better: true,
-        value: |results| Some(results.log_traffic.as_ref()?.records_per_s),
+        value: |results| Some(results.performance.log_traffic.as_ref()?.records_per_s),
     },
     MetricSpec {
         key: "delivery",
         name: "delivery p99",
         unit: "us",
         more_is_better: false,
-        value: |results| results.log_traffic.as_ref()?.send_to_poll_us_p99,
+        value: |results| results.performance.log_traffic.as_ref()?.send_to_poll_us_p99,
     },
     MetricSpec {
         key: "cpu",
         name: "CPU per ok",
         unit: "us",
         more_is_better: false,
-        value: |results| results.resources.as_ref()?.cpu_us_per_ok,
+        value: |results| results.performance.resources.as_ref()?.cpu_us_per_ok,
     },
     MetricSpec {
         key: "syncs",
         name: "syncs per acknowledged write",
         unit: "",
         more_is_better: false,
-        value: |results| results.resources.as_ref()?.syncs_per_write,
+        value: |results| results.performance.resources.as_ref()?.syncs_per_write,
     },
     MetricSpec {
         key: "messages",
         name: "messages per ok",
         unit: "",
         more_is_better: false,
-        value: |results| results.resources.as_ref()?.messages_per_ok,
+        value: |results| results.performance.resources.as_ref()?.messages_per_ok,
     },
     MetricSpec { key: "recovery", name: "recovery", unit: "us", more_is_better: false, value: recovery },
 ];
@@ -167,23 +165,23 @@ const ANSWERED_P99: MetricSpec = MetricSpec {
     name: "p99 answered",
     unit: "us",
     more_is_better: false,
-    value: |results| results.answered_latency_us.unwrap_or(results.latency_us).p99?.finite(),
+    value: |results| results.load.answered_latency_us.unwrap_or(results.load.latency_us).p99?.finite(),
 };
 
 impl MetricSpec {
     /// By which factor a late load generator may have made the metric worse, in the median run.
     fn lateness_factor(&self, runs: &[RunResults]) -> f64 {
         let factor = |run: &RunResults| {
-            let (best, value) = (run.best_case.as_ref()?, (self.value)(run)?);
+            let (best, value) = (run.load.best_case.as_ref()?, (self.value)(run)?);
             Some(match self.key {
                 "rate" => best.rate? / value,
-                "records" => best.rate? / run.rate.achieved,
+                "records" => best.rate? / run.load.rate.achieved,
                 "p50" => value / best.latency_us.p50?.or_infinity(),
                 "p99" => value / best.latency_us.p99?.or_infinity(),
                 _ => value / (value - best.delay_us?).max(0.0),
             })
         };
-        let is_exact = |run: &RunResults| run.trusted || matches!(self.key, "cpu" | "syncs" | "messages");
+        let is_exact = |run: &RunResults| run.trust.trusted || matches!(self.key, "cpu" | "syncs" | "messages");
         let factors = runs.iter().map(|run| if is_exact(run) { 1.0 } else { factor(run).unwrap_or(f64::INFINITY) });
         measure::median(factors.map(|factor| factor.max(1.0)).collect())
     }
@@ -206,7 +204,7 @@ const MAX_FACTOR: f64 = 1e6;
 
 /// The longest recovery time, in microseconds.
 fn recovery(results: &RunResults) -> Option<f64> {
-    let times = results.faults.iter().filter_map(|fault| match fault.recovery.as_ref()? {
+    let times = results.scope.faults.iter().filter_map(|fault| match fault.recovery.as_ref()? {
         recovery if recovery.state == RecoveryState::NotRecovered => Some(f64::INFINITY),
         recovery => Some(recovery.seconds? * 1e6),
     });
@@ -244,16 +242,16 @@ impl PlanSummary {
         let broken = |run: &&&RunResults| run.verdict != Verdict::Valid;
         let describe_run = |run: &&RunResults| {
             let reason = run.reasons.first().map(|reason| format!(": {reason}")).unwrap_or_default();
-            format!("{} {}{reason}", run.folder, run.verdict.name())
+            format!("{} {}{reason}", run.info.folder, run.verdict.name())
         };
         PlanSummary {
-            plan: first.map(|run| run.name.clone()).unwrap_or_default(),
-            system: first.map(|run| run.system.clone()).unwrap_or_default(),
+            plan: first.map(|run| run.info.name.clone()).unwrap_or_default(),
+            system: first.map(|run| run.info.system.clone()).unwrap_or_default(),
             valid: runs.iter().filter(|run| run.verdict == Verdict::Valid).count(),
             invalid: runs.iter().filter(|run| run.verdict == Verdict::Invalid).count(),
             broken: runs.iter().filter(broken).map(describe_run).collect(),
-            left_out: first.map(|run| crate::skipped::describe(&run.left_out)).unwrap_or_default(),
-            untrusted: runs.iter().filter(|run| !run.trusted).count(),
+            left_out: first.map(|run| crate::skipped::describe(&run.scope.left_out)).unwrap_or_default(),
+            untrusted: runs.iter().filter(|run| !run.trust.trusted).count(),
         }
     }
 }
@@ -313,9 +311,10 @@ mod tests {
     use super::*;
 
     fn run(rate: f64, verdict: Verdict) -> RunResults {
-        let mut results = RunResults { verdict, folder: "runs/x".into(), ..RunResults::default() };
-        results.rate = Rate { asked: rate, achieved: rate };
-        results.latency_us.p99 = Some(Micros::Never);
+        let mut results = RunResults { verdict, ..RunResults::default() };
+        results.info.folder = "runs/x".into();
+        results.load.rate = Rate { asked: rate, achieved: rate };
+        results.load.latency_us.p99 = Some(Micros::Never);
         results
     }
 

@@ -13,7 +13,7 @@ impl RunResults {
     ///   the verdict or an objective is `unknown`, else 0.
     pub fn conclude(&mut self) {
         let mut verdict = self.checks.iter().map(|check| check.verdict).max().unwrap_or(Verdict::Unknown);
-        if !self.reasons.is_empty() || self.faults.iter().any(|fault| !fault.proven) {
+        if !self.reasons.is_empty() || self.scope.faults.iter().any(|fault| !fault.proven) {
             verdict = verdict.max(Verdict::Unknown);
         }
         let standing = self.objectives.iter().map(|objective| objective.standing).max().unwrap_or(ObjectiveStatus::Met);
@@ -22,13 +22,13 @@ impl RunResults {
             ObjectiveStatus::Unknown => Verdict::Unknown,
             ObjectiveStatus::Missed => Verdict::Invalid,
         };
-        self.verdict = self.untested.verdict(verdict);
+        self.verdict = self.scope.untested.verdict(verdict);
         self.exit_code = self.verdict.max(of_objectives).exit_code();
         let mut reasons = self.reasons_of_checks();
         reasons.append(&mut self.reasons);
-        reasons.extend(self.faults.iter().filter_map(Fault::finding).map(|finding| finding.title()));
+        reasons.extend(self.scope.faults.iter().filter_map(Fault::finding).map(|finding| finding.title()));
         reasons.extend(self.reasons_of_objectives());
-        reasons.extend(self.untested.open().map(|entry| entry.finding().sentence()));
+        reasons.extend(self.scope.untested.open().map(|entry| entry.finding().sentence()));
         self.reasons = reasons;
         self.update_implied_findings();
     }
@@ -52,7 +52,7 @@ impl RunResults {
                 reasons.push(reason.clone());
                 continue;
             }
-            let anomaly = self.anomalies.iter().find(|anomaly| anomaly.model == *model).map(|anomaly| &anomaly.title);
+            let anomaly = self.anomalies().find(|anomaly| anomaly.model == *model).map(|anomaly| &anomaly.title);
             let detail = if reason.is_empty() { anomaly } else { Some(reason) };
             let invalid = check.verdict == Verdict::Invalid;
             let is_model = check.operations > 0 || check.model == "linearizable";
@@ -92,11 +92,11 @@ impl RunResults {
         let mut reasons: Vec<String> = missed.filter_map(|objective| Some(objective.finding()?.title())).collect();
         let unknown = self.objectives_without_checks().filter(|o| o.standing == ObjectiveStatus::Unknown);
         let names: Vec<&str> = unknown.map(|objective| objective.name.as_str()).collect();
-        match (names.len(), self.trusted) {
+        match (names.len(), self.trust.trusted) {
             (0, _) => {}
-            _ if self.cut_short => {}
-            (_, false) if !self.untrusted_because.is_empty() => {
-                reasons.push(format!("latency and rate cannot be trusted: {}", self.untrusted_because));
+            _ if self.scope.cut_short => {}
+            (_, false) if !self.trust.untrusted_because.is_empty() => {
+                reasons.push(format!("latency and rate cannot be trusted: {}", self.trust.untrusted_because));
             }
             _ => reasons.push(format!("not known whether objectives are met: {}", names.join(", "))),
         }

@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use check_types::{AnomalyLocation, AnomalyType};
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 
 pub use self::kinds::{FindingCategory, FindingKind};
-use crate::{BlamedRequest, Check, FindingSummary, Problem, SequenceDiagram, Severity, Verdict};
+use crate::{Anomaly, BlamedRequest, Check, FindingSummary, Problem, SequenceDiagram, Severity, Verdict};
 
 mod advice;
 mod crash;
@@ -49,6 +50,9 @@ pub struct Finding {
     /// What shows it.
     #[serde(default)]
     pub evidence: Vec<EvidenceLine>,
+    /// The explanation and picture, if it is an anomaly. `results.json` has them under `anomalies`.
+    #[serde(skip)]
+    pub counterexample: Option<Box<Anomaly>>,
     /// The requests to blame, if they are known.
     #[serde(default)]
     pub requests: Vec<BlamedRequest>,
@@ -69,10 +73,34 @@ impl Finding {
             at: None,
             detail: String::new(),
             evidence: Vec::new(),
+            counterexample: None,
             requests: Vec::new(),
             diagram: None,
             summary: None,
         }
+    }
+
+    /// The finding of a checker's anomaly with this name, which may be more exact than its kind.
+    pub fn from_anomaly(kind: AnomalyType, name: &str, location: &AnomalyLocation) -> Finding {
+        let mut finding = Finding::new(FindingKind::Anomaly(kind));
+        if name != kind.title() {
+            finding = finding.with("anomaly", name);
+        }
+        match location {
+            AnomalyLocation::WholeHistory => finding,
+            AnomalyLocation::Key(key) => finding.with("key", key),
+            AnomalyLocation::Item(item) => finding.with("item", item),
+            AnomalyLocation::Account(account) => finding.with("account", account),
+            AnomalyLocation::Step(step) => finding.with("step", step),
+            AnomalyLocation::Other(words) => finding.with("location", words),
+        }
+    }
+
+    /// Sets the counterexample. Its model becomes the check, and its explanation the evidence.
+    pub fn with_counterexample(mut self, counterexample: Anomaly) -> Finding {
+        self.check.clone_from(&counterexample.model);
+        self = self.with_evidence(counterexample.story.clone());
+        Finding { counterexample: Some(Box::new(counterexample)), ..self }
     }
 
     /// Sets a field that the kind declares. An empty value leaves it absent.
@@ -178,7 +206,8 @@ impl Finding {
     /// Whether reports list it under their problems. The others are only reasons for the verdict.
     pub fn is_problem(&self) -> bool {
         let is_reason = matches!(self.kind.category(), FindingCategory::Undecided | FindingCategory::Summary);
-        !is_reason || !self.evidence.is_empty()
+        // The traceback of a user's model says nothing about the system.
+        !is_reason || (!self.evidence.is_empty() && self.kind != FindingKind::ModelFailed)
     }
 
     /// It as text, without an id and a command.

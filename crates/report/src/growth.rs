@@ -6,8 +6,6 @@ pub use measure::TrendDirection;
 use measure::growth::{Growth, GrowthMetric, ResourceSample, points, suitable_unit, three_digits};
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-pub use crate::compat::growth::*;
 use crate::measured::round_to_nanos;
 
 /// One metric of a node, or of the service as its clients saw it, over the load phase.

@@ -2,7 +2,12 @@
 
 use std::fmt;
 
-use crate::results::{FORMAT, RunResults};
+use serde::{Serialize, Serializer};
+
+use crate::{
+    Anomaly, Check, ExtraResults, FORMAT, FailureTrace, Finding, LoadBreakdown, LoadSummary, MeasurementTrust,
+    Objective, PerformanceDetails, Problem, Reproduction, RunDescription, RunResults, RunScope, Verdict,
+};
 
 impl RunResults {
     /// The results as pretty JSON, with a newline at the end.
@@ -17,6 +22,68 @@ impl RunResults {
         }
         let results: RunResults = serde_json::from_str(text).map_err(|error| ParseError::Json(error.to_string()))?;
         if results.format > FORMAT { Err(ParseError::Newer(results.format)) } else { Ok(results) }
+    }
+}
+
+/// The layout of the file. Beside the findings it has `problems` and `anomalies`, which repeat them as text.
+#[derive(Serialize)]
+struct ResultsFile<'r> {
+    format: u32,
+    verdict: Verdict,
+    reasons: &'r [String],
+    exit_code: u8,
+    seed: u64,
+    #[serde(flatten)]
+    trust: &'r MeasurementTrust,
+    #[serde(flatten)]
+    info: &'r RunDescription,
+    #[serde(flatten)]
+    load: &'r LoadSummary,
+    checks: &'r [Check],
+    objectives: &'r [Objective],
+    #[serde(flatten)]
+    scope: &'r RunScope,
+    findings: &'r [Finding],
+    problems: Vec<Problem>,
+    anomalies: Vec<&'r Anomaly>,
+    #[serde(flatten)]
+    trace: &'r FailureTrace,
+    #[serde(flatten)]
+    breakdown: &'r LoadBreakdown,
+    #[serde(flatten)]
+    performance: &'r PerformanceDetails,
+    #[serde(flatten)]
+    extras: &'r ExtraResults,
+    notes: &'r [String],
+    #[serde(flatten)]
+    reproduction: &'r Reproduction,
+}
+
+impl Serialize for RunResults {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let file = ResultsFile {
+            format: self.format,
+            verdict: self.verdict,
+            reasons: &self.reasons,
+            exit_code: self.exit_code,
+            seed: self.seed,
+            trust: &self.trust,
+            info: &self.info,
+            load: &self.load,
+            checks: &self.checks,
+            objectives: &self.objectives,
+            scope: &self.scope,
+            findings: &self.findings,
+            problems: self.problems(),
+            anomalies: self.anomalies().collect(),
+            trace: &self.trace,
+            breakdown: &self.breakdown,
+            performance: &self.performance,
+            extras: &self.extras,
+            notes: &self.notes,
+            reproduction: &self.reproduction,
+        };
+        file.serialize(serializer)
     }
 }
 

@@ -18,7 +18,6 @@ mod agents;
 pub mod checks;
 mod client_stats;
 pub mod compare;
-mod compat;
 mod conclude;
 mod fault_phase;
 mod finding;
@@ -40,6 +39,7 @@ mod servers;
 mod show;
 pub mod signature;
 pub mod skipped;
+mod stored;
 pub mod stress;
 mod summary;
 mod terminal;
@@ -50,8 +50,6 @@ mod untested;
 pub use agents::{AgentLoss, AgentResults, AgentsReport, LoadPart};
 pub use check_types::AnomalyType;
 pub use client_stats::BestCase;
-#[doc(hidden)]
-pub use compat::*;
 pub use diagnosis::{Bottleneck, BottleneckKind, Diagnosis, RequestCalls};
 pub use fault_phase::FaultPhase;
 pub use finding::{EvidenceKind, EvidenceLine, Finding, FindingCategory, FindingKind};
@@ -64,9 +62,11 @@ pub use node_metric::NodeMetric;
 pub use openmetrics::MetricsText;
 pub use over_time::{LoadOverTime, ObjectiveOverTime, ObjectiveUnit, StepOverTime};
 pub use results::{
-    Anomaly, Check, Command, ErrorCount, FORMAT, Fact, Fault, Function, Gap, LatencyUs, Leader, Message, Micros,
-    NodeResources, Objective, ObjectiveStatus, Operations, Problem, Rate, Recovery, RecoveryState, Resources,
-    RunResults, Scenario, Series, Severity, SpectrumPoint, Step, TimelineEvent, TimelineEventKind, Verdict, Window,
+    Anomaly, Check, Command, ErrorCount, ExtraResults, FORMAT, Fact, FailureTrace, Fault, Function, Gap, LatencyUs,
+    Leader, LoadBreakdown, LoadSummary, MeasurementTrust, Message, Micros, NodeResources, Objective, ObjectiveStatus,
+    Operations, PerformanceDetails, Problem, Rate, Recovery, RecoveryState, Reproduction, Resources, RunDescription,
+    RunResults, RunScope, Scenario, Series, Severity, SpectrumPoint, Step, TimelineEvent, TimelineEventKind, Verdict,
+    Window,
 };
 pub use review::{MetricTable, Review, TaskAttempt};
 pub use sequence::{BlamedRequest, SequenceDiagram, SequenceRow, SequenceRowKind};

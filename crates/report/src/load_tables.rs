@@ -12,17 +12,17 @@ impl RunResults {
     /// a missed objective.
     pub(crate) fn is_about_load(&self) -> bool {
         let has_worse = self.main_failure().is_some_and(|failure| failure.kind != FindingKind::ObjectiveMissed);
-        self.operations.total() > 0 && self.has_real_time() && self.verdict != Verdict::Invalid && !has_worse
+        self.load.operations.total() > 0 && self.has_real_time() && self.verdict != Verdict::Invalid && !has_worse
     }
 
     /// In virtual time, latencies only follow from the settings.
     pub(crate) fn has_real_time(&self) -> bool {
-        !["virtual", "simulated"].contains(&self.testbed.as_str())
+        !["virtual", "simulated"].contains(&self.info.testbed.as_str())
     }
 
     /// The failure to begin with. One slow request says less than the bottleneck.
     pub(crate) fn opening_failure(&self) -> Option<&Finding> {
-        if self.is_about_load() && self.diagnosis.bottleneck.is_some() { None } else { self.main_failure() }
+        if self.is_about_load() && self.performance.diagnosis.bottleneck.is_some() { None } else { self.main_failure() }
     }
 }
 

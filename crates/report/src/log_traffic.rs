@@ -63,7 +63,7 @@ impl RunResults {
             lags.get(((quantile * lags.len() as f64).ceil() as usize).saturating_sub(1)).map(|it| *it as f64)
         };
         delays.rows.push(("lag, records".into(), [0.5, 0.99, 1.0].map(lag).into()));
-        self.tables.extend([rates, delays]);
-        self.log_traffic = Some(traffic);
+        self.extras.tables.extend([rates, delays]);
+        self.performance.log_traffic = Some(traffic);
     }
 }

@@ -19,24 +19,25 @@ const SPECTRUM_DENSITY: u32 = 8;
 
 impl RunResults {
     /// Fills in the metrics: everything but checks, objectives, the faults themselves, and the
-    /// facts of the run. Call it after [`RunResults::faults`] is filled, because it adds
-    /// availability and recovery to those faults.
+    /// facts of the run. Call it after [`RunScope::faults`](crate::RunScope::faults) is filled,
+    /// because it adds availability and recovery to those faults.
     pub fn measured(&mut self, measurement: &Measurement, lateness: &Histogram, trust: &Trust) {
         let span = measurement.series.span();
-        self.load_start = instant(span.start);
-        self.load_seconds = seconds(span.length());
-        self.operations = measurement.outcomes.into();
-        self.rate =
+        self.load.load_start = instant(span.start);
+        self.load.load_seconds = seconds(span.length());
+        self.load.operations = measurement.outcomes.into();
+        self.load.rate =
             Rate { asked: round_to_nanos(measurement.asked_rate), achieved: round_to_nanos(measurement.achieved_rate) };
         self.histograms(&measurement.latency, &measurement.service, lateness, trust);
-        self.availability = measurement.outcomes.availability().map(round_to_nanos);
+        self.load.availability = measurement.outcomes.availability().map(round_to_nanos);
         let gap = |gap: Span| Gap { start_seconds: instant(gap.start), seconds: seconds(gap.length()) };
-        self.longest_gap = measurement.longest_gap.map(gap);
-        self.functions = measurement.functions.iter().map(|(f, metrics)| function(f.to_string(), metrics)).collect();
-        self.errors = errors(measurement);
-        self.series = series(measurement);
-        self.trends = measurement.growths.iter().map(Into::into).collect();
-        for fault in &mut self.faults {
+        self.load.longest_gap = measurement.longest_gap.map(gap);
+        self.breakdown.functions =
+            measurement.functions.iter().map(|(f, metrics)| function(f.to_string(), metrics)).collect();
+        self.breakdown.errors = errors(measurement);
+        self.performance.series = series(measurement);
+        self.performance.trends = measurement.growths.iter().map(Into::into).collect();
+        for fault in &mut self.scope.faults {
             if let Some(it) = measurement.recoveries.iter().rfind(|it| it.faults.contains(&fault.id)) {
                 fault.recovery = Some(recovery(it));
             }
@@ -46,29 +47,30 @@ impl RunResults {
 
     /// Fills in only the percentiles and the spectrum, and whether they can be trusted.
     pub fn histograms(&mut self, latency: &Histogram, service: &Histogram, lateness: &Histogram, trust: &Trust) {
-        self.trusted = trust.is_trusted();
-        self.untrusted_because = trust.warning().unwrap_or_default().to_string();
-        (self.latency_us, self.service_us, self.lateness_us) = (latency.into(), service.into(), lateness.into());
-        self.answered_latency_us = of_answered(latency);
+        self.trust.trusted = trust.is_trusted();
+        self.trust.untrusted_because = trust.warning().unwrap_or_default().to_string();
+        (self.load.latency_us, self.load.service_us, self.load.lateness_us) =
+            (latency.into(), service.into(), lateness.into());
+        self.load.answered_latency_us = of_answered(latency);
         let point = |p: measure::SpectrumPoint| SpectrumPoint {
             quantile: round_to_nanos(p.quantile),
             latency_us: p.latency.into(),
         };
-        self.spectrum = latency.spectrum(SPECTRUM_DENSITY).into_iter().map(point).collect();
+        self.extras.spectrum = latency.spectrum(SPECTRUM_DENSITY).into_iter().map(point).collect();
     }
 
     /// Makes latency and rate untrusted, because this work explains the miss of an objective.
     pub fn distrust_for(&mut self, work: OutsideWork) {
-        self.trusted = false;
-        self.untrusted_because = format!(
+        self.trust.trusted = false;
+        self.trust.untrusted_because = format!(
             "the machine was busy: work outside the run used {:.1} of {}, and the system waited {} for one",
             work.outside_processors,
             if work.processors == 1 { "1 processor".into() } else { format!("{} processors", work.processors) },
             show::seconds(work.wait_seconds),
         );
         // That bound allows only for the load generator.
-        self.best_case = None;
-        self.outside_work = Some(work);
+        self.load.best_case = None;
+        self.trust.outside_work = Some(work);
     }
 }
 

@@ -9,7 +9,9 @@ use std::fmt::Write as _;
 
 use measure::{Histogram, Measurement};
 
-use crate::results::{LatencyUs, ObjectiveStatus, Operations, RunResults, Verdict};
+use crate::results::{
+    LatencyUs, LoadBreakdown, LoadSummary, ObjectiveStatus, Operations, PerformanceDetails, RunResults, Verdict,
+};
 
 /// Upper ends of the buckets, in microseconds.
 const BUCKETS: [u64; 18] = [
@@ -24,11 +26,11 @@ impl RunResults {
         run(&mut text, self);
         verdicts(&mut text, self);
         operations(&mut text, self);
-        latencies(&mut text, self, measured);
-        steps(&mut text, self);
-        servers(&mut text, self);
+        latencies(&mut text, &self.load, measured);
+        steps(&mut text, &self.breakdown);
+        servers(&mut text, &self.breakdown);
         faults(&mut text, self);
-        resources(&mut text, self);
+        resources(&mut text, &self.performance);
         text.out + "# EOF\n"
     }
 }
@@ -37,15 +39,15 @@ fn run(text: &mut MetricsText, results: &RunResults) {
     text.family("run", "info", "", "The run that these metrics describe.");
     let seed = results.seed.to_string();
     let labels = [
-        ("run", results.run.as_str()),
-        ("plan", &results.name),
-        ("system", &results.system),
-        ("testbed", &results.testbed),
-        ("started", &results.started),
+        ("run", results.info.run.as_str()),
+        ("plan", &results.info.name),
+        ("system", &results.info.system),
+        ("testbed", &results.info.testbed),
+        ("started", &results.info.started),
         ("seed", &seed),
     ];
     text.sample("run_info", &labels, 1.0);
-    text.gauge("load_duration_seconds", "seconds", "How long the load phase took.", results.load_seconds);
+    text.gauge("load_duration_seconds", "seconds", "How long the load phase took.", results.load.load_seconds);
 }
 
 fn verdicts(text: &mut MetricsText, results: &RunResults) {
@@ -55,7 +57,7 @@ fn verdicts(text: &mut MetricsText, results: &RunResults) {
     }
     text.gauge("exit_code", "", "What the run exits with.", f64::from(results.exit_code));
     let about = "Whether latencies and rates can be believed: 1 if so.";
-    text.gauge("trusted", "", about, f64::from(results.trusted));
+    text.gauge("trusted", "", about, f64::from(results.trust.trusted));
     text.family("objective_met", "gauge", "", "1: met; 0: missed; NaN: nobody can say.");
     for objective in &results.objectives {
         let met = match objective.standing {
@@ -69,25 +71,25 @@ fn verdicts(text: &mut MetricsText, results: &RunResults) {
 
 fn operations(text: &mut MetricsText, results: &RunResults) {
     text.family("operations", "gauge", "", "Operations of the load phase by outcome.");
-    text.outcomes("operations", &[], &results.operations);
+    text.outcomes("operations", &[], &results.load.operations);
     text.family("errors", "gauge", "", "Operations that did not end ok, by reason.");
-    for error in &results.errors {
+    for error in &results.breakdown.errors {
         text.sample("errors", &[("error", &error.kind)], error.count as f64);
     }
-    text.gauge("asked_per_second", "", "Operations due per second.", results.rate.asked);
-    text.gauge("achieved_per_second", "", "Operations that ended ok per second.", results.rate.achieved);
-    if let Some(availability) = results.availability {
+    text.gauge("asked_per_second", "", "Operations due per second.", results.load.rate.asked);
+    text.gauge("achieved_per_second", "", "Operations that ended ok per second.", results.load.rate.achieved);
+    if let Some(availability) = results.load.availability {
         text.gauge("availability_ratio", "ratio", "Share of the operations that got an answer.", availability);
     }
-    if let Some(gap) = results.longest_gap {
+    if let Some(gap) = results.load.longest_gap {
         text.gauge("longest_gap_seconds", "seconds", "The longest time without an ok.", gap.seconds);
     }
 }
 
-fn latencies(text: &mut MetricsText, results: &RunResults, measured: &Measurement) {
+fn latencies(text: &mut MetricsText, load: &LoadSummary, measured: &Measurement) {
     let about = "Percentiles: of latency from when operations were due, of service from when they were sent, and how late the load generator was.";
     text.family("percentile_seconds", "gauge", "seconds", about);
-    let all = [("latency", &results.latency_us), ("service", &results.service_us), ("lateness", &results.lateness_us)];
+    let all = [("latency", &load.latency_us), ("service", &load.service_us), ("lateness", &load.lateness_us)];
     for (of, percentiles) in all {
         text.percentiles("percentile_seconds", &[("of", of)], percentiles);
     }
@@ -97,44 +99,44 @@ fn latencies(text: &mut MetricsText, results: &RunResults, measured: &Measuremen
     }
 }
 
-fn steps(text: &mut MetricsText, results: &RunResults) {
-    if results.steps.is_empty() {
+fn steps(text: &mut MetricsText, breakdown: &LoadBreakdown) {
+    if breakdown.steps.is_empty() {
         return;
     }
     text.family("step_operations", "gauge", "", "Requests of each step by outcome.");
-    for step in &results.steps {
+    for step in &breakdown.steps {
         text.outcomes("step_operations", &[("scenario", &step.scenario), ("step", &step.name)], &step.operations);
     }
     text.family("step_unexpected", "gauge", "", "Answers that failed the check of their step.");
-    for step in &results.steps {
+    for step in &breakdown.steps {
         text.sample("step_unexpected", &[("scenario", &step.scenario), ("step", &step.name)], step.unexpected as f64);
     }
     text.family("step_percentile_seconds", "gauge", "seconds", "Percentiles of the latency of each step.");
-    for step in &results.steps {
+    for step in &breakdown.steps {
         let labels = [("scenario", &*step.scenario), ("step", &step.name)];
         text.percentiles("step_percentile_seconds", &labels, &step.latency_us);
     }
 }
 
-fn servers(text: &mut MetricsText, results: &RunResults) {
-    if results.servers.is_empty() {
+fn servers(text: &mut MetricsText, breakdown: &LoadBreakdown) {
+    if breakdown.servers.is_empty() {
         return;
     }
     text.family("server_operations", "gauge", "", "Operations of each server by outcome.");
-    for server in &results.servers {
+    for server in &breakdown.servers {
         text.outcomes("server_operations", &[("server", &server.name)], &server.operations);
     }
     text.family("server_percentile_seconds", "gauge", "seconds", "Percentiles of the latency of each server.");
-    for server in &results.servers {
+    for server in &breakdown.servers {
         text.percentiles("server_percentile_seconds", &[("server", &server.name)], &server.latency_us);
     }
 }
 
 fn faults(text: &mut MetricsText, results: &RunResults) {
-    text.gauge("elections", "", "How often another leader was seen.", results.elections as f64);
+    text.gauge("elections", "", "How often another leader was seen.", results.load.elections as f64);
     let about = "From the start of a fault until the service was back; NaN if it was not seen.";
     text.family("recovery_seconds", "gauge", "seconds", about);
-    for fault in &results.faults {
+    for fault in &results.scope.faults {
         let recovery = fault.recovery.as_ref().and_then(|recovery| recovery.seconds);
         let id = fault.id.to_string();
         let labels = [("fault", id.as_str()), ("kind", &fault.kind), ("target", &fault.target)];
@@ -142,8 +144,8 @@ fn faults(text: &mut MetricsText, results: &RunResults) {
     }
 }
 
-fn resources(text: &mut MetricsText, results: &RunResults) {
-    let Some(resources) = &results.resources else { return };
+fn resources(text: &mut MetricsText, performance: &PerformanceDetails) {
+    let Some(resources) = &performance.resources else { return };
     text.family("node_cpu_seconds", "gauge", "seconds", "Processor time that a node used in the load phase.");
     for node in &resources.nodes {
         if let Some(cpu) = node.cpu_seconds {
@@ -265,17 +267,12 @@ mod tests {
 
     #[test]
     fn text_of_users_stays_in_its_label() {
-        let results = RunResults {
-            name: "a \"b\"\\\n# EOF".into(),
-            objectives: vec![Objective { name: "p99".into(), target: "at most 2 ms".into(), ..Objective::default() }],
-            faults: vec![Fault { kind: "kill".into(), target: "leader".into(), ..Fault::default() }],
-            latency_us: LatencyUs {
-                p50: Some(Micros::Finite(1500.0)),
-                p99: Some(Micros::Never),
-                ..LatencyUs::default()
-            },
-            ..RunResults::default()
-        };
+        let mut results = RunResults::new("a \"b\"\\\n# EOF", 0);
+        results.objectives =
+            vec![Objective { name: "p99".into(), target: "at most 2 ms".into(), ..Objective::default() }];
+        results.scope.faults = vec![Fault { kind: "kill".into(), target: "leader".into(), ..Fault::default() }];
+        results.load.latency_us =
+            LatencyUs { p50: Some(Micros::Finite(1500.0)), p99: Some(Micros::Never), ..LatencyUs::default() };
         let text = render(&results, &[]);
         let lines = text.lines().filter(|line| !line.starts_with("# HELP") && !line.starts_with("# TYPE"));
         expect![[r#"

@@ -7,17 +7,18 @@
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::growth::{NodeSeries, Trend};
-use crate::review::TaskAttempt;
-use crate::skipped::SkippedFault;
-use crate::stress::Stress;
-use crate::untested::UntestedList;
+pub use self::parts::{
+    ExtraResults, FailureTrace, LoadBreakdown, LoadSummary, MeasurementTrust, PerformanceDetails, Reproduction,
+    RunDescription, RunScope,
+};
+
+mod parts;
 
 /// The version of `results.json`.
 pub const FORMAT: u32 = 1;
 
 /// The results of one run. Later versions may add fields.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct RunResults {
@@ -31,200 +32,62 @@ pub struct RunResults {
     pub exit_code: u8,
     /// The seed that reproduces the run.
     pub seed: u64,
-    /// Whether latencies and rates are trustworthy.
-    pub trusted: bool,
-    /// Why they are untrusted; empty if they are trusted.
-    pub untrusted_because: String,
-    /// The other work on the machine, if it explains the miss of an objective; absent if not.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub outside_work: Option<measure::OutsideWork>,
-    /// The id of the run: the name of its folder.
-    pub run: String,
-    /// The name of the plan.
-    pub name: String,
-    /// The run folder, as people type it.
-    pub folder: String,
-    /// The system under test.
-    pub system: String,
-    /// Where its nodes ran.
-    pub testbed: String,
-    /// The nodes.
-    pub nodes: Vec<String>,
-    /// When the run started, as text (RFC 3339).
-    pub started: String,
-    /// How long the whole run took.
-    pub seconds: f64,
-    /// When the load phase began.
-    pub load_start: f64,
-    /// How long the load phase took.
-    pub load_seconds: f64,
-    /// The outcomes of the operations.
-    pub operations: Operations,
-    /// The number of leader changes; 0 for a leaderless system.
-    pub elections: u64,
-    /// Operations per second.
-    pub rate: Rate,
-    /// Latency of all operations from when they were due; infinite for those that got no answer.
-    pub latency_us: LatencyUs,
-    /// The same for the answered operations alone; absent if all or none were answered.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub answered_latency_us: Option<LatencyUs>,
-    /// The service time (`done - sent`) of answered operations.
-    pub service_us: LatencyUs,
-    /// How late the load generator itself was.
-    pub lateness_us: LatencyUs,
-    /// The other end of the error bar; absent if the load generator was punctual.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub best_case: Option<crate::BestCase>,
-    /// Share of the operations that got an answer, in `0..=1`.
-    pub availability: Option<f64>,
-    /// The longest time without an `ok` while operations were due.
-    pub longest_gap: Option<Gap>,
+    /// Whether the latencies and rates of a run can be trusted.
+    #[serde(flatten)]
+    pub trust: MeasurementTrust,
+    /// Which run this is: its names, its system, and when it took place.
+    #[serde(flatten)]
+    pub info: RunDescription,
+    /// The figures of the load phase as a whole.
+    #[serde(flatten)]
+    pub load: LoadSummary,
     /// The consistency models that were checked.
     pub checks: Vec<Check>,
     /// The objectives and their results.
     pub objectives: Vec<Objective>,
-    /// The injected faults, in order of time.
-    pub faults: Vec<Fault>,
-    /// The faults that were skipped because they cannot be injected on this testbed.
-    pub left_out: Vec<SkippedFault>,
-    /// What was asked for and not tested; absent if nothing.
-    #[serde(skip_serializing_if = "UntestedList::is_empty")]
-    pub untested: UntestedList,
-    /// The ids of the optional faults that never began or had no effect; absent if none.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub dropped_faults: Vec<u32>,
-    /// Whether a signal or an error ended the run before its end; absent if not.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub cut_short: bool,
+    /// The faults that the run has tested, and what it has not tested.
+    #[serde(flatten)]
+    pub scope: RunScope,
     /// The failures, warnings and reasons for `unknown`, as data.
+    #[serde(flatten, deserialize_with = "crate::stored::findings")]
     pub findings: Vec<crate::Finding>,
-    /// The findings that are problems, as text, the most severe first.
-    pub problems: Vec<Problem>,
-    /// Counterexamples.
-    pub anomalies: Vec<Anomaly>,
-    /// The operations, faults, leaders and log lines around the first counterexample, if the run
-    /// has timestamped logs.
-    pub timeline: Vec<TimelineEvent>,
-    /// All events. Only the page has them.
-    #[serde(skip)]
-    pub whole_timeline: crate::Timeline,
-    /// When the failure became inevitable; absent unless `assize replay --cause` has searched for that.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub cause: Option<crate::FailureCause>,
-    /// The messages relevant to the first counterexample, or to the first written value. Empty if
-    /// messages were not captured.
-    pub messages: Vec<Message>,
-    /// The same metrics for each function.
-    pub functions: Vec<Function>,
-    /// The same metrics for each step of scenarios.
-    pub steps: Vec<Step>,
-    /// The steps that have both errors and answers, with their answered requests alone.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub answered_steps: Vec<Step>,
-    /// The same metrics for each server; absent if all operations went to one.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub servers: Vec<crate::ServerResults>,
-    /// The metrics of whole scenario iterations.
-    pub scenarios: Vec<Scenario>,
-    /// Why operations did not end `ok`, the most frequent first.
-    pub errors: Vec<ErrorCount>,
-    /// The same by the status and message that the system gave; absent if it gave none.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub error_messages: Vec<ErrorCount>,
-    /// Repeats, reconnects, redirects that were not followed and dropped streams; absent if none.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub incidents: Vec<ErrorCount>,
-    /// The observed leaders.
-    pub leaders: Vec<Leader>,
-    /// The load phase over time.
-    pub series: Series,
-    /// Its users, steps and objectives over time; absent in virtual time.
-    #[serde(skip_serializing_if = "crate::LoadOverTime::is_empty")]
-    pub over_time: crate::LoadOverTime,
-    /// The records of a workload on logs; absent for other workloads.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub log_traffic: Option<crate::LogTraffic>,
-    /// The resource usage of the load phase; `null` when that was not measured.
-    pub resources: Option<Resources>,
-    /// The bottleneck, and where the time goes.
-    #[serde(skip_serializing_if = "crate::Diagnosis::is_empty")]
-    pub diagnosis: crate::Diagnosis,
-    /// The load before, during and after each fault.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub fault_phases: Vec<crate::FaultPhase>,
-    /// The behaviour under overload; `null` if the load does not change.
-    pub stress: Option<Stress>,
-    /// The trends over the load phase: memory, open files, threads and disk of each node, and
-    /// latency.
-    pub trends: Vec<Trend>,
-    /// The same metrics of each node over the whole run.
-    pub nodes_over_time: Vec<NodeSeries>,
-    /// The series that were read from the nodes' own metrics; absent for most.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub node_metrics: Vec<crate::NodeMetric>,
-    /// The attempts of the tasks of batch jobs; absent for other systems.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub tasks: Vec<TaskAttempt>,
-    /// Measurements that only this system or workload has; absent for most.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub tables: Vec<crate::MetricTable>,
-    /// The single tests from the JUnit files of test commands, the failed ones first; absent for most.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub tests: Vec<crate::TestResult>,
-    /// The load by agent and by region; absent without load agents.
-    #[serde(skip_serializing_if = "crate::AgentsReport::is_empty")]
-    pub load_agents: crate::AgentsReport,
-    /// Latency by share of operations.
-    pub spectrum: Vec<SpectrumPoint>,
+    /// The events and messages that lead to a failure.
+    #[serde(flatten)]
+    pub trace: FailureTrace,
+    /// The figures of the load by function, step, server and error.
+    #[serde(flatten)]
+    pub breakdown: LoadBreakdown,
+    /// How the system behaved over time, what it consumed, and what limited it.
+    #[serde(flatten)]
+    pub performance: PerformanceDetails,
+    /// The tables that only some runs have, and the latency spectrum.
+    #[serde(flatten)]
+    pub extras: ExtraResults,
     /// Notes for the reader, such as omissions and clean-ups.
     pub notes: Vec<String>,
-    /// Follow-up commands, such as repeating or rechecking the run.
-    pub repeat: Vec<Command>,
-    /// Versions of assize and of the system.
-    pub versions: Vec<Fact>,
-    /// The machine it ran on.
-    pub machine: Vec<Fact>,
-    /// The plan as executed.
-    pub plan: String,
+    /// What is needed to repeat the run.
+    #[serde(flatten)]
+    pub reproduction: Reproduction,
 }
 
 impl RunResults {
     /// The results of a run of the plan `name` before anything is known. Fill in the other fields,
     /// then call [`RunResults::conclude`].
     pub fn new(name: &str, seed: u64) -> RunResults {
-        RunResults { name: name.to_string(), seed, ..RunResults::default() }
-    }
-
-    /// The counterexample of a problem. Of several with its title, the one that it quotes wins.
-    pub(crate) fn anomaly_of(&self, problem: &Problem) -> Option<&Anomaly> {
-        let mut alike = self.anomalies.iter().filter(|anomaly| anomaly.title == problem.title);
-        let first = alike.clone().next();
-        alike.find(|anomaly| anomaly.story == problem.evidence).or(first)
-    }
-
-    pub(crate) fn anomalies_without_problem(&self) -> impl Iterator<Item = &Anomaly> {
-        self.anomalies.iter().filter(|anomaly| self.problems.iter().all(|problem| problem.title != anomaly.title))
-    }
-
-    /// The rows of the table of steps: each step by its name, and below it its answered requests.
-    pub(crate) fn step_rows(&self) -> impl Iterator<Item = (String, &Step)> {
-        self.steps.iter().flat_map(|step| {
-            let answered = self.answered_steps.iter().find(|it| it.scenario == step.scenario && it.name == step.name);
-            let answered = answered.map(|answered| ("  answered only".to_string(), answered));
-            std::iter::once((format!("{}: {}", step.scenario, step.name), step)).chain(answered)
-        })
+        let info = RunDescription { name: name.to_string(), ..RunDescription::default() };
+        RunResults { seed, info, ..RunResults::default() }
     }
 
     /// The numbers of operations by outcome, each with its name. A load's users think of timeouts and errors.
     pub(crate) fn outcome_counts(&self) -> [(&'static str, u64); 3] {
-        let Operations { ok, fail, info, .. } = self.operations;
+        let Operations { ok, fail, info, .. } = self.load.operations;
         // The load of a URL has no run folder.
-        if self.steps.is_empty() && !self.folder.is_empty() {
+        if self.breakdown.steps.is_empty() && !self.info.folder.is_empty() {
             return [("ok", ok), ("fail", fail), ("info", info)];
         }
         let is_timeout = |error: &&ErrorCount| ["timeout", "never-sent"].contains(&error.kind.as_str());
-        let timeouts = self.errors.iter().filter(is_timeout).fold(0, |sum, error| error.count.saturating_add(sum));
+        let timeouts =
+            self.breakdown.errors.iter().filter(is_timeout).fold(0, |sum, error| error.count.saturating_add(sum));
         [("ok", ok), ("failed", fail.saturating_add(info).saturating_sub(timeouts)), ("timed out", timeouts)]
     }
 
@@ -243,72 +106,19 @@ impl Default for RunResults {
             reasons: Vec::new(),
             exit_code: 2,
             seed: 0,
-            trusted: false,
-            untrusted_because: String::new(),
-            outside_work: None,
-            run: String::new(),
-            name: String::new(),
-            folder: String::new(),
-            system: String::new(),
-            testbed: String::new(),
-            nodes: Vec::new(),
-            started: String::new(),
-            seconds: 0.0,
-            load_start: 0.0,
-            load_seconds: 0.0,
-            operations: Operations::default(),
-            elections: 0,
-            rate: Rate::default(),
-            latency_us: LatencyUs::default(),
-            answered_latency_us: None,
-            service_us: LatencyUs::default(),
-            lateness_us: LatencyUs::default(),
-            availability: None,
-            longest_gap: None,
+            trust: MeasurementTrust::default(),
+            info: RunDescription::default(),
+            load: LoadSummary::default(),
             checks: Vec::new(),
             objectives: Vec::new(),
-            faults: Vec::new(),
-            left_out: Vec::new(),
-            untested: UntestedList::default(),
-            dropped_faults: Vec::new(),
-            cut_short: false,
+            scope: RunScope::default(),
             findings: Vec::new(),
-            problems: Vec::new(),
-            anomalies: Vec::new(),
-            timeline: Vec::new(),
-            whole_timeline: crate::Timeline::default(),
-            cause: None,
-            error_messages: Vec::new(),
-            messages: Vec::new(),
-            functions: Vec::new(),
-            steps: Vec::new(),
-            answered_steps: Vec::new(),
-            servers: Vec::new(),
-            scenarios: Vec::new(),
-            errors: Vec::new(),
-            leaders: Vec::new(),
-            series: Series::default(),
-            over_time: crate::LoadOverTime::default(),
-            log_traffic: None,
-            resources: None,
-            diagnosis: crate::Diagnosis::default(),
-            fault_phases: Vec::new(),
-            stress: None,
-            trends: Vec::new(),
-            nodes_over_time: Vec::new(),
-            node_metrics: Vec::new(),
-            tasks: Vec::new(),
-            tables: Vec::new(),
-            tests: Vec::new(),
-            incidents: Vec::new(),
-            best_case: None,
-            load_agents: crate::AgentsReport::default(),
-            spectrum: Vec::new(),
+            trace: FailureTrace::default(),
+            breakdown: LoadBreakdown::default(),
+            performance: PerformanceDetails::default(),
+            extras: ExtraResults::default(),
             notes: Vec::new(),
-            repeat: Vec::new(),
-            versions: Vec::new(),
-            machine: Vec::new(),
-            plan: String::new(),
+            reproduction: Reproduction::default(),
         }
     }
 }
@@ -573,7 +383,7 @@ base::named_enum! {
     }
 }
 
-/// A [`Finding`](crate::Finding) as text.
+/// A [`Finding`](crate::Finding) as text, as `results.json` lists it under `problems`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Problem {
@@ -589,13 +399,13 @@ pub struct Problem {
     pub repeat: String,
 }
 
-/// A counterexample.
+/// A counterexample, as `results.json` lists it under `anomalies`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Anomaly {
     /// The model that it breaks.
     pub model: String,
-    /// The kind and where: `stale read of key 3`.
+    /// The kind and where: `stale read, key 3`.
     pub title: String,
     /// The explanation, in sentences.
     pub story: Vec<String>,

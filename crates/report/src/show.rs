@@ -5,8 +5,8 @@ use std::time::Duration;
 use base::units::{show_count, show_duration};
 
 use crate::results::{
-    Check, Fault, LatencyUs, Micros, Objective, ObjectiveStatus, Recovery, RecoveryState, Resources, RunResults,
-    Verdict,
+    Check, Fault, LatencyUs, LoadSummary, MeasurementTrust, Micros, Objective, ObjectiveStatus, Recovery,
+    RecoveryState, Resources, RunResults, Verdict,
 };
 
 /// `4 000/s`.
@@ -77,32 +77,32 @@ pub(crate) fn error_share(share: f64) -> String {
 }
 
 /// `p50 1.20 ms, p99 8.42 ms` of the answered operations, if others had no answer.
-fn answered_latency(results: &RunResults) -> Option<String> {
-    let latency = results.answered_latency_us?;
+fn answered_latency(load: &LoadSummary) -> Option<String> {
+    let latency = load.answered_latency_us?;
     Some(format!("p50 {}, p99 {}", micros(latency.p50), micros(latency.p99)))
 }
 
 /// The share of errors, if there were any.
-fn errors_of(results: &RunResults) -> Option<String> {
-    let errors = Some(results.operations.unanswered()).filter(|errors| *errors > 0)?;
-    Some(error_share(errors as f64 / results.operations.total() as f64))
+fn errors_of(load: &LoadSummary) -> Option<String> {
+    let errors = Some(load.operations.unanswered()).filter(|errors| *errors > 0)?;
+    Some(error_share(errors as f64 / load.operations.total() as f64))
 }
 
 /// The line on errors below the verdict.
-pub(crate) fn errors(results: &RunResults) -> Option<String> {
-    let share = errors_of(results)?;
-    let [errors, all] = [results.operations.unanswered(), results.operations.total()].map(show_count);
-    let others = answered_latency(results).map(|latency| format!("; the others took {latency}"));
+pub(crate) fn errors(load: &LoadSummary) -> Option<String> {
+    let share = errors_of(load)?;
+    let [errors, all] = [load.operations.unanswered(), load.operations.total()].map(show_count);
+    let others = answered_latency(load).map(|latency| format!("; the others took {latency}"));
     Some(format!("{errors} of {all} operations ({share}) failed or got no answer{}", others.unwrap_or_default()))
 }
 
 impl RunResults {
     /// The latency with the errors: `p50 1.20 ms, p99 never; 3 % errors, the others p50 1.19 ms, p99 8.42 ms`.
     pub fn latency_line(&self) -> String {
-        let mut line = format!("p50 {}, p99 {}", micros(self.latency_us.p50), micros(self.latency_us.p99));
-        line.extend(errors_of(self).map(|share| format!("; {share} errors")));
-        if self.latency_us.p99 == Some(Micros::Never) {
-            line.extend(answered_latency(self).map(|latency| format!(", the others {latency}")));
+        let mut line = format!("p50 {}, p99 {}", micros(self.load.latency_us.p50), micros(self.load.latency_us.p99));
+        line.extend(errors_of(&self.load).map(|share| format!("; {share} errors")));
+        if self.load.latency_us.p99 == Some(Micros::Never) {
+            line.extend(answered_latency(&self.load).map(|latency| format!(", the others {latency}")));
         }
         line
     }
@@ -118,7 +118,7 @@ pub(crate) fn verdict(results: &RunResults) -> String {
     let count = |standing| results.objectives.iter().filter(|o| o.standing == standing).count();
     let (missed, unknown) = (count(ObjectiveStatus::Missed), count(ObjectiveStatus::Unknown));
     let plural = |count: usize| if count == 1 { "1 objective".to_string() } else { format!("{count} objectives") };
-    let without = results.without().or_else(|| results.untested.open().next().map(|_| "not all tested".into()));
+    let without = results.without().or_else(|| results.scope.untested.open().next().map(|_| "not all tested".into()));
     let without = without.map(|without| format!(", {without}")).unwrap_or_default();
     let but = match (results.verdict, missed, unknown) {
         (Verdict::Valid, 0, 0) => String::new(),
@@ -130,8 +130,8 @@ pub(crate) fn verdict(results: &RunResults) -> String {
 }
 
 /// Whether a reason is only that latency and rate cannot be trusted.
-pub(crate) fn is_lateness_warning(results: &RunResults, reason: &str) -> bool {
-    !results.trusted && !results.untrusted_because.is_empty() && reason.contains(&results.untrusted_because)
+pub(crate) fn is_lateness_warning(trust: &MeasurementTrust, reason: &str) -> bool {
+    !trust.trusted && !trust.untrusted_because.is_empty() && reason.contains(&trust.untrusted_because)
 }
 
 /// How the model `jepsen` is displayed. It stands for Jepsen's checker of the same workload.
@@ -154,7 +154,7 @@ pub(crate) fn is_adjective(model: &str) -> bool {
 
 /// The summary of a run in which all went well; `None` if there are reasons to show instead.
 pub(crate) fn success(results: &RunResults) -> Option<String> {
-    if results.checks.is_empty() || results.reasons.iter().any(|reason| !is_lateness_warning(results, reason)) {
+    if results.checks.is_empty() || results.reasons.iter().any(|reason| !is_lateness_warning(&results.trust, reason)) {
         return None;
     }
     let checked = results.checks.iter().map(|check| check.operations).max().unwrap_or(0);
@@ -167,7 +167,7 @@ pub(crate) fn success(results: &RunResults) -> Option<String> {
         true => crate::checks::TESTS.to_string(),
         false => format!("{} over {} operations", models.join(", "), show_count(checked)),
     };
-    match results.faults.len() {
+    match results.scope.faults.len() {
         0 => {}
         1 => text.push_str(" under 1 fault"),
         count => text.push_str(&format!(" under {count} faults")),
@@ -205,14 +205,14 @@ pub(crate) fn check(check: &Check) -> String {
 }
 
 /// The size of a check, with a note if it covers more than the load phase.
-pub(crate) fn check_scope(checked: &Check, results: &RunResults) -> String {
-    let scope = if checked.operations > results.operations.total() { ", warm-up and final reads included" } else { "" };
+pub(crate) fn check_scope(checked: &Check, load: &LoadSummary) -> String {
+    let scope = if checked.operations > load.operations.total() { ", warm-up and final reads included" } else { "" };
     format!("{}{scope}", check(checked))
 }
 
 /// Whether the run had test commands instead of a load.
 pub(crate) fn has_only_tests(results: &RunResults) -> bool {
-    results.operations.total() == 0 && results.checks.iter().any(|check| check.model == crate::checks::TESTS)
+    results.load.operations.total() == 0 && results.checks.iter().any(|check| check.model == crate::checks::TESTS)
 }
 
 /// `kill leader (n1)`.

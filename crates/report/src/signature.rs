@@ -6,8 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::compat::signatures::{group, is_specific, with_kinds};
+pub use self::stored::{is_specific, with_kinds};
 use crate::{AnomalyType, Finding, FindingCategory, FindingKind, RunResults};
+
+mod stored;
 
 const MAX_CHARACTERS: usize = 240;
 
@@ -160,22 +162,18 @@ pub fn without_numbers(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::{Anomaly, Problem, Severity};
+    use serde_json::json;
 
+    use super::*;
+
+    /// The signatures of a stored run that has only text.
     fn failed(anomalies: &[&str], problems: &[(&str, &str)]) -> Vec<String> {
-        let mut results = RunResults::new("p", 1);
-        results.exit_code = 1;
-        results.anomalies =
-            anomalies.iter().map(|it| Anomaly { title: it.to_string(), ..Anomaly::default() }).collect();
-        let problem = |(title, line): &(&str, &str)| Problem {
-            title: title.to_string(),
-            severity: Severity::Critical,
-            evidence: vec![line.to_string()],
-            ..Problem::default()
-        };
-        results.problems = problems.iter().map(problem).collect();
-        signatures(&results)
+        let anomalies = Vec::from_iter(anomalies.iter().map(|title| json!({ "title": title })));
+        let problem =
+            |(title, line): &(&str, &str)| json!({ "title": title, "severity": "critical", "evidence": [line] });
+        let problems = Vec::from_iter(problems.iter().map(problem));
+        let stored = json!({ "exit_code": 1, "anomalies": anomalies, "problems": problems });
+        signatures(&RunResults::from_json(&stored.to_string()).unwrap())
     }
 
     #[test]
@@ -200,8 +198,10 @@ mod tests {
     #[test]
     fn one_bug_is_one_group_and_different_bugs_stay_apart() {
         let grouped = |runs: &[&'static str]| {
-            let runs = Vec::from_iter(runs.iter().map(|run| run.split(", ").collect()));
-            Vec::from_iter(group(&runs).iter().map(|it| format!("{} in {}", it.signatures.join(" + "), it.runs.len())))
+            let runs = Vec::from_iter(runs.iter().map(|run| with_kinds(run.split(", "), &[])));
+            Vec::from_iter(
+                group_by_kind(&runs).iter().map(|it| format!("{} in {}", it.signatures.join(" + "), it.runs.len())),
+            )
         };
         let lossy = ["stale read, lost update, objective missed: p99", "stale read", "lost update, stale read", "G1c"];
         assert_eq!(grouped(&lossy), ["stale read + lost update in 3", "G1c in 1"]);

@@ -68,8 +68,8 @@ impl RunResults {
     /// Counts skipped faults and optional faults that never happened: `without 1 of 3 faults`.
     /// `None` if the run had all the faults of its plan.
     pub fn without(&self) -> Option<String> {
-        let missing = self.left_out.len() + self.dropped_faults.len();
-        match (missing, missing + self.faults.len()) {
+        let missing = self.scope.left_out.len() + self.scope.dropped_faults.len();
+        match (missing, missing + self.scope.faults.len()) {
             (0, _) => None,
             (1, 1) => Some("without its fault".into()),
             (missing, total) if missing == total => Some(format!("without its {total} faults")),
@@ -110,11 +110,11 @@ mod tests {
     fn the_verdict_counts_what_was_left_out() {
         let mut results = RunResults::default();
         assert_eq!(results.without(), None);
-        results.left_out.push(SkippedFault::default());
+        results.scope.left_out.push(SkippedFault::default());
         assert_eq!(results.without().as_deref(), Some("without its fault"));
-        results.faults.resize(2, Default::default());
+        results.scope.faults.resize(2, Default::default());
         assert_eq!(results.without().as_deref(), Some("without 1 of 3 faults"));
-        results.dropped_faults.push(4);
+        results.scope.dropped_faults.push(4);
         assert_eq!(results.without().as_deref(), Some("without 2 of 4 faults"));
     }
 }

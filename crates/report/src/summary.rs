@@ -106,7 +106,7 @@ impl Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{AnomalyType, Colour, Command};
+    use crate::{AnomalyType, Colour, Command, Reproduction};
 
     fn failed_run(kinds: &[FindingKind]) -> RunResults {
         let finding = |kind: &FindingKind| {
@@ -122,7 +122,10 @@ mod tests {
             exit_code: 1,
             reasons: vec!["not linearizable".into()],
             findings: kinds.iter().map(finding).collect(),
-            repeat: vec![Command::new("repeat it", "assize run plan.toml")],
+            reproduction: Reproduction {
+                repeat: vec![Command::new("repeat it", "assize run plan.toml")],
+                ..Reproduction::default()
+            },
             ..RunResults::default()
         }
     }

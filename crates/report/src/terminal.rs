@@ -3,7 +3,9 @@
 
 use base::units::show_count;
 
-use crate::results::{Anomaly, ErrorCount, Gap, LatencyUs, Objective, ObjectiveStatus, RunResults, Severity, Verdict};
+use crate::results::{
+    ErrorCount, Gap, LatencyUs, LoadSummary, Objective, ObjectiveStatus, RunResults, Severity, Verdict,
+};
 use crate::show::{self, printable};
 use crate::stress::Stress;
 use crate::{Command, SequenceDiagram};
@@ -30,16 +32,16 @@ impl RunResults {
         verdict(&mut page, self);
         main_failure(&mut page, self);
         reasons(&mut page, self);
-        load::bottleneck(&mut page, self);
+        load::bottleneck(&mut page, &self.performance);
         objectives(&mut page, self);
         metrics(&mut page, self);
-        steps::steps(&mut page, self);
-        steps::servers(&mut page, self);
+        steps::steps(&mut page, &self.breakdown);
+        steps::servers(&mut page, &self.breakdown);
         load::nodes(&mut page, self);
         load::calls(&mut page, self);
-        steps::tables(&mut page, self);
-        steps::tests(&mut page, self);
-        steps::agents(&mut page, self);
+        steps::tables(&mut page, &self.extras);
+        steps::tests(&mut page, &self.extras);
+        steps::agents(&mut page, &self.extras);
         faults(&mut page, self);
         problems(&mut page, self);
         diagram(&mut page, self);
@@ -64,7 +66,7 @@ fn verdict(page: &mut Page, results: &RunResults) {
     };
     page.blank();
     let mut line = page.paint(colour, &show::verdict(results).to_uppercase());
-    let mut parts = vec![&results.name, &results.system, &results.testbed];
+    let mut parts = vec![&results.info.name, &results.info.system, &results.info.testbed];
     parts.dedup();
     for part in parts.into_iter().filter(|part| !part.is_empty()) {
         line.push_str(&page.paint(DIM, " · "));
@@ -87,7 +89,7 @@ fn main_failure(page: &mut Page, results: &RunResults) {
         page.blank();
         page.diagram(diagram);
     }
-    if let Some(command) = results.repeat.first() {
+    if let Some(command) = results.reproduction.repeat.first() {
         page.blank();
         page.command(command);
     }
@@ -96,8 +98,8 @@ fn main_failure(page: &mut Page, results: &RunResults) {
 
 fn reasons(page: &mut Page, results: &RunResults) {
     let lines = show::success(results).into_iter().chain(results.reasons.iter().cloned());
-    lines.chain(show::errors(results)).for_each(|reason| page.wrapped(2, &reason));
-    for line in results.untested.closing_lines() {
+    lines.chain(show::errors(&results.load)).for_each(|reason| page.wrapped(2, &reason));
+    for line in results.scope.untested.closing_lines() {
         // A setting must stay on one line, so that it can be copied.
         if line.starts_with(' ') { page.line(&format!("  {}", printable(&line))) } else { page.wrapped(2, &line) }
     }
@@ -115,7 +117,7 @@ fn objectives(page: &mut Page, results: &RunResults) {
             Verdict::Unknown => ("unknown", YELLOW),
             Verdict::Invalid => ("INVALID", RED),
         };
-        let scope = show::check_scope(check, results);
+        let scope = show::check_scope(check, &results.load);
         table.row([(word, colour), (show::model(&check.model), ""), ("", ""), ("", ""), (&scope, DIM)]);
     }
     for objective in results.objectives_without_checks() {
@@ -139,31 +141,34 @@ fn metrics(page: &mut Page, results: &RunResults) {
     let mut table = Table::new(&[Align::Left; 2]);
     let mut row = |name: &str, value: String| table.row([(name, DIM), (&value, "")]);
     row("operations", operations(results));
-    row("rate", format!("{} offered, {} achieved", show::rate(results.rate.asked), show::rate(results.rate.achieved)));
+    row(
+        "rate",
+        format!("{} offered, {} achieved", show::rate(results.load.rate.asked), show::rate(results.load.rate.achieved)),
+    );
     row("latency", latency(results));
-    if let Some(answered) = &results.answered_latency_us {
+    if let Some(answered) = &results.load.answered_latency_us {
         row("  answered", percentiles(answered));
     }
-    row("availability", availability(results));
-    if results.elections > 0 {
-        row("elections", show_count(results.elections));
+    row("availability", availability(&results.load));
+    if results.load.elections > 0 {
+        row("elections", show_count(results.load.elections));
     }
-    if !results.errors.is_empty() {
+    if !results.breakdown.errors.is_empty() {
         let error = |error: &ErrorCount| format!("{} {}", show_count(error.count), error.kind);
-        row("errors", results.errors.iter().map(error).collect::<Vec<_>>().join(", "));
+        row("errors", results.breakdown.errors.iter().map(error).collect::<Vec<_>>().join(", "));
     }
-    if let Some(resources) = &results.resources {
+    if let Some(resources) = &results.performance.resources {
         row("resources", show::resources(resources));
     }
-    let overload = results.stress.iter().flat_map(Stress::sentences).collect();
-    for (name, lines) in [("overload", overload), ("over time", crate::growth::summary(&results.trends))] {
+    let overload = results.performance.stress.iter().flat_map(Stress::sentences).collect();
+    for (name, lines) in [("overload", overload), ("over time", crate::growth::summary(&results.performance.trends))] {
         lines.into_iter().enumerate().for_each(|(i, line)| row(if i == 0 { name } else { "" }, line));
     }
     page.table(table);
 }
 
 fn operations(results: &RunResults) -> String {
-    let operations = &results.operations;
+    let operations = &results.load.operations;
     let outcomes = results.outcome_counts().map(|(name, count)| format!("{} {name}", show_count(count)));
     let checked = results.checks.iter().map(|check| check.operations).max().unwrap_or(0);
     let phase = if checked > 0 && checked != operations.total() { " in the load phase" } else { "" };
@@ -176,24 +181,24 @@ fn percentiles(latency: &LatencyUs) -> String {
 }
 
 fn latency(results: &RunResults) -> String {
-    let untrusted = match &results.best_case {
-        _ if results.trusted => String::new(),
+    let untrusted = match &results.load.best_case {
+        _ if results.trust.trusted => String::new(),
         Some(best) if best.latency_us.p99 != Some(crate::results::Micros::Never) => {
             format!(" (untrusted: p99 at least {})", show::micros(best.latency_us.p99))
         }
         _ => " (untrusted)".into(),
     };
-    percentiles(&results.latency_us) + &untrusted
+    percentiles(&results.load.latency_us) + &untrusted
 }
 
-fn availability(results: &RunResults) -> String {
+fn availability(load: &LoadSummary) -> String {
     let describe = |gap: Gap| format!("{} at {}", show::seconds(gap.seconds), show::instant(gap.start_seconds));
-    let gap = results.longest_gap.map_or("none".into(), describe);
-    format!("{} answered, longest gap without an ok {gap}", show::percent(results.availability))
+    let gap = load.longest_gap.map_or("none".into(), describe);
+    format!("{} answered, longest gap without an ok {gap}", show::percent(load.availability))
 }
 
 fn faults(page: &mut Page, results: &RunResults) {
-    if results.faults.is_empty() {
+    if results.scope.faults.is_empty() {
         return;
     }
     page.heading("faults");
@@ -203,7 +208,7 @@ fn faults(page: &mut Page, results: &RunResults) {
     // Without operations, nothing is measured.
     let is_shown = |column: usize| !show::has_only_tests(results) || !(4..7).contains(&column);
     table.row(std::array::from_fn::<_, 8, _>(|column| (if is_shown(column) { header[column] } else { "" }, DIM)));
-    for fault in &results.faults {
+    for fault in &results.scope.faults {
         let (from, until) = (show::instant(fault.start), show::instant(fault.end));
         let answered = show::percent(fault.availability);
         let recovered = show::recovered(fault.recovery.as_ref());
@@ -226,7 +231,7 @@ fn faults(page: &mut Page, results: &RunResults) {
     }
     page.table(table);
     // What was observed instead often says why.
-    for fault in results.faults.iter().filter(|fault| !fault.proven).take(MAX_PROBLEMS) {
+    for fault in results.scope.faults.iter().filter(|fault| !fault.proven).take(MAX_PROBLEMS) {
         for line in fault.evidence.iter().rev().take(MAX_EVIDENCE_LINES).rev() {
             page.wrapped(2, &format!("#{}: {line}", fault.id));
         }
@@ -240,41 +245,25 @@ const MAX_EVIDENCE_LINES: usize = 3;
 const MAX_PROBLEMS: usize = 3;
 
 fn problems(page: &mut Page, results: &RunResults) {
-    if results.problems.is_empty() && results.anomalies.is_empty() {
+    let problems = results.problem_findings();
+    let count = problems.clone().count();
+    if count == 0 {
         return;
     }
     page.heading("problems");
     // The log of a node that has died often explains all other problems.
-    let exit = results.problem_findings().iter().position(crate::Finding::is_node_exit);
-    let shown = results.problems.iter().enumerate().filter(|(index, _)| *index < MAX_PROBLEMS || Some(*index) == exit);
-    for (_, problem) in shown.clone() {
-        let colour = if problem.severity == Severity::Minor { YELLOW } else { RED };
-        let severity = page.paint(colour, problem.severity.name());
-        page.line(&format!("  {severity}  {}", printable(&problem.title)));
-        problem.evidence.iter().for_each(|evidence| page.wrapped(4, evidence));
-        if let Some(anomaly) =
-            results.anomaly_of(problem).filter(|anomaly| !problem.evidence.starts_with(&anomaly.story))
-        {
-            explanation(page, anomaly);
-        }
-        // The commands at the end repeat the whole run.
-        if !problem.repeat.is_empty() && results.repeat.iter().all(|command| command.command != problem.repeat) {
-            let command = page.paint(DIM, &format!("$ {}", printable(&problem.repeat)));
-            page.line(&format!("    {command}"));
-        }
+    let exit = problems.clone().position(crate::Finding::is_node_exit);
+    let shown = problems.enumerate().filter(|(index, _)| *index < MAX_PROBLEMS || Some(*index) == exit);
+    for (_, finding) in shown.clone() {
+        let colour = if finding.severity == Severity::Minor { YELLOW } else { RED };
+        let severity = page.paint(colour, finding.severity.name());
+        page.line(&format!("  {severity}  {}", printable(&finding.title())));
+        finding.evidence.iter().for_each(|line| page.wrapped(4, &line.to_string()));
     }
-    let hidden = results.problems.len() - shown.count();
+    let hidden = count - shown.count();
     if hidden > 0 {
         page.line(&format!("  and {hidden} more, in the report"));
     }
-    for anomaly in results.anomalies_without_problem() {
-        page.line(&format!("  {}", page.paint(BOLD, &printable(&anomaly.title))));
-        explanation(page, anomaly);
-    }
-}
-
-fn explanation(page: &mut Page, anomaly: &Anomaly) {
-    anomaly.story.iter().for_each(|line| page.wrapped(4, line));
 }
 
 /// Only the first: the page has the others.
@@ -292,7 +281,7 @@ fn diagram(page: &mut Page, results: &RunResults) {
 
 /// An undecided run has no counterexample that would show where to begin.
 fn advice(page: &mut Page, results: &RunResults) {
-    if results.verdict != Verdict::Unknown || results.cut_short {
+    if results.verdict != Verdict::Unknown || results.scope.cut_short {
         return;
     }
     if let Some(advice) = results.reasons_to_explain().first().and_then(|finding| finding.kind.advice()) {
@@ -303,18 +292,18 @@ fn advice(page: &mut Page, results: &RunResults) {
 }
 
 fn notes(page: &mut Page, results: &RunResults) {
-    if !results.notes.is_empty() || !results.diagnosis.notes.is_empty() {
+    if !results.notes.is_empty() || !results.performance.diagnosis.notes.is_empty() {
         page.heading("notes");
-        results.notes.iter().chain(&results.diagnosis.notes).for_each(|note| page.wrapped(2, note));
+        results.notes.iter().chain(&results.performance.diagnosis.notes).for_each(|note| page.wrapped(2, note));
     }
 }
 
 fn ending(page: &mut Page, results: &RunResults) {
     page.blank();
-    if !results.folder.is_empty() {
-        page.line(&format!("  report  {}/report.html", printable(&results.folder)));
+    if !results.info.folder.is_empty() {
+        page.line(&format!("  report  {}/report.html", printable(&results.info.folder)));
     }
-    results.repeat.iter().for_each(|command| page.command(command));
+    results.reproduction.repeat.iter().for_each(|command| page.command(command));
 }
 
 struct Page {

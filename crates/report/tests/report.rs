@@ -92,17 +92,14 @@ fn a_red_run_in_the_terminal() {
           #3  pause leader (n2)      25.0 s  28.0 s   96.62 %     1.10 s       1.10 s
 
         problems
-          critical  two values at once of key 17
-            3 operations contradict each other; see the counterexample
+          critical  two values at once, key 17
             p2 wrote 8790 (9.061 s to 9.064 s) had ended before p3 wrote 8812 (9.104 s
             to 9.106 s) began: 8790 came before 8812.
             But p1 read 8790 at 9.240 s, and by then, at 9.106 s, p3 had its write of
             8812 acknowledged: 8812 came before 8790.
             Each value was written once, so 8790 cannot be both before and after 8812.
-            $ assize check runs/0007 --model linearizable
-          major  recovery from fault #1 took 7.20 s
-            goodput below 90 % from 6.0 s to 13.2 s
-            wanted: at most 5.00 s
+          major  no recovery from fault 3: pause of n2
+            watched from 25.0 s to the end of the load
 
           report  runs/0007/report.html
           $ assize run plans/raft-kv-stale-read.toml --seed 7  # repeat the schedule
@@ -235,7 +232,7 @@ fn junit_is_well_formed_and_counts_right() {
         let elements = markup::elements(&xml, false).unwrap_or_else(|error| panic!("{name}: {error}"));
         let count = |element: &str| elements.iter().filter(|name| *name == element).count();
         // Results without anything else have a test for their verdict.
-        let all = (results.checks.len() + results.objectives.len() + results.faults.len()).max(1);
+        let all = (results.checks.len() + results.objectives.len() + results.scope.faults.len()).max(1);
         assert_eq!(count("testcase"), all, "{name}");
         let totals = format!("tests=\"{all}\" failures=\"{}\" errors=\"{}\"", count("failure"), count("error"));
         assert!(xml.lines().nth(1).unwrap().contains(&totals), "{name}: {totals}");
@@ -252,13 +249,13 @@ fn junit_hides_nothing() {
     let mut all = names(results.to_junit());
     results.seed += 1;
     all.extend(names(results.to_junit()));
-    results.plan += "\n[load]\nrate = '5/s'";
+    results.reproduction.plan += "\n[load]\nrate = '5/s'";
     all.extend(names(results.to_junit()));
     assert_eq!(BTreeSet::from_iter(&all).len(), all.len(), "{all:?}");
 
     results.reasons = vec!["cut short\u{0}\u{ffff}".into()];
     results.conclude();
-    results.left_out.push(Default::default());
+    results.scope.left_out.push(Default::default());
     let xml = results.to_junit();
     assert!(
         xml.contains("name=\"verdict\" time=\"0.000\"><error message=\"unknown: cut short\u{fffd}\u{fffd}"),
@@ -277,7 +274,7 @@ fn html_is_well_formed_whatever_it_shows() {
         let unknown: Vec<&String> = elements.iter().filter(|element| !known.contains(element.as_str())).collect();
         assert!(unknown.is_empty(), "{name}: {unknown:?}");
         let scripts = elements.iter().filter(|element| *element == "script").count();
-        assert_eq!(scripts, if results.series.windows.is_empty() { 0 } else { 2 }, "{name}");
+        assert_eq!(scripts, if results.performance.series.windows.is_empty() { 0 } else { 2 }, "{name}");
     }
 }
 
@@ -313,14 +310,14 @@ fn html_fetches_nothing() {
 fn odd_numbers_are_shown_somehow() {
     for odd in [f64::NAN, f64::INFINITY, f64::NEG_INFINITY, f64::MAX, -1.0, 0.0, f64::MIN_POSITIVE] {
         let mut results = sample::red();
-        let window = &mut results.series.windows[0];
+        let window = &mut results.performance.series.windows[0];
         (window.start, window.seconds, window.p50_us) = (odd, odd, Some(Micros::Finite(odd)));
-        results.series.windows[9].asked = u64::MAX;
-        results.spectrum[0] = SpectrumPoint { quantile: odd, latency_us: Micros::Finite(odd) };
-        (results.faults[0].start, results.faults[1].end) = (odd, odd);
-        results.faults[0].recovery.as_mut().unwrap().seconds = Some(odd);
-        (results.rate.asked, results.rate.achieved, results.availability) = (odd, odd, Some(odd));
-        (results.seconds, results.load_start, results.leaders[1].at) = (odd, odd, odd);
+        results.performance.series.windows[9].asked = u64::MAX;
+        results.extras.spectrum[0] = SpectrumPoint { quantile: odd, latency_us: Micros::Finite(odd) };
+        (results.scope.faults[0].start, results.scope.faults[1].end) = (odd, odd);
+        results.scope.faults[0].recovery.as_mut().unwrap().seconds = Some(odd);
+        (results.load.rate.asked, results.load.rate.achieved, results.load.availability) = (odd, odd, Some(odd));
+        (results.info.seconds, results.load.load_start, results.performance.leaders[1].at) = (odd, odd, odd);
         assert!(markup::elements(&results.to_html(), true).is_ok(), "html of {odd}");
         assert!(markup::elements(&results.to_junit(), false).is_ok(), "junit of {odd}");
         assert!(results.to_terminal(80, Colour::Off).contains("INVALID"), "terminal of {odd}");
@@ -359,13 +356,15 @@ fn results_read_back_are_the_same() {
 }
 
 #[test]
-fn the_released_type_gives_the_same_reports() {
-    let mut new = sample::red();
-    let old: report::Results = report::parse(&new.to_json()).unwrap();
-    // The released type cannot get new fields.
-    assert!(new.answered_latency_us.take().is_some());
-    assert_eq!(serde_json::to_string_pretty(&old).unwrap() + "\n", new.to_json());
-    assert!(report::html(&old) == new.to_html() && RunResults::from(old) == new);
+fn the_parts_of_the_results_are_not_nested_in_the_file() {
+    let text = RunResults::default().to_json();
+    let keys = text.lines().filter_map(|line| Some(line.strip_prefix("  \"")?.split_once('"')?.0));
+    let expected = "format verdict reasons exit_code seed trusted untrusted_because run name folder system testbed \
+        nodes started seconds load_start load_seconds operations elections rate latency_us service_us lateness_us \
+        availability longest_gap checks objectives faults left_out findings problems anomalies timeline messages \
+        functions steps scenarios errors leaders series resources stress trends nodes_over_time spectrum notes \
+        repeat versions machine plan";
+    assert_eq!(Vec::from_iter(keys).join(" "), expected);
 }
 
 #[test]
@@ -391,7 +390,7 @@ fn results_have_the_promised_fields() {
 fn an_older_file_is_read_and_a_newer_one_refused_with_a_hint() {
     let old =
         RunResults::from_json(r#"{"format": 1, "verdict": "valid", "seed": 7, "some_field_of_then": true}"#).unwrap();
-    assert_eq!((old.verdict, old.seed, old.trusted), (Verdict::Valid, 7, false));
+    assert_eq!((old.verdict, old.seed, old.trust.trusted), (Verdict::Valid, 7, false));
     assert_eq!(RunResults::from_json(r#"{"format": 99}"#).unwrap_err(), ParseError::Newer(99));
     assert!(
         RunResults::from_json("[]").is_err() && RunResults::from_json(r#"{"latency_us": {"p99": "soon"}}"#).is_err()
@@ -419,7 +418,7 @@ fn the_worst_decides() {
         let mut results = RunResults::default();
         results.checks.push(Check { model: "linearizable".into(), verdict: check, ..Check::default() });
         results.objectives.push(Objective { standing, ..Objective::default() });
-        results.faults.push(Fault { proven, ..Fault::default() });
+        results.scope.faults.push(Fault { proven, ..Fault::default() });
         results.conclude();
         assert_eq!((results.verdict, results.exit_code), (verdict, exit_code), "{check:?} {standing:?} {proven}");
         assert_eq!(results.reasons.is_empty(), exit_code == 0, "{:?}", results.reasons);
@@ -444,10 +443,10 @@ fn nothing_checked_or_a_reason_given_is_never_valid() {
 #[test]
 fn what_was_measured_reaches_the_faults() {
     let results = sample::red();
-    let recovery = results.faults[0].recovery.as_ref().unwrap();
+    let recovery = results.scope.faults[0].recovery.as_ref().unwrap();
     assert_eq!((recovery.state, recovery.shared_by.as_slice()), (RecoveryState::Recovered, &[1, 2][..]));
-    assert_eq!(results.faults[1].recovery.as_ref(), Some(recovery), "fault 2 overlaps fault 1");
+    assert_eq!(results.scope.faults[1].recovery.as_ref(), Some(recovery), "fault 2 overlaps fault 1");
     assert!((recovery.seconds.unwrap() - 7.2).abs() < 0.06, "{recovery:?}");
-    let asked: u64 = results.series.windows.iter().map(|window| window.asked).sum();
-    assert_eq!(asked, results.operations.total());
+    let asked: u64 = results.performance.series.windows.iter().map(|window| window.asked).sum();
+    assert_eq!(asked, results.load.operations.total());
 }

@@ -116,7 +116,7 @@ impl CapacityPlan {
             let mut attempt = evaluate(rate, &self.objectives, &results);
             let unsteady = visits::unsteady(&results, self.visit.is_some()).filter(|_| self.counts_users);
             if let Some(reason) = unsteady.filter(|_| attempt.outcome == RateOutcome::Passed) {
-                let is_excused = results.outside_work.is_some();
+                let is_excused = results.trust.outside_work.is_some();
                 attempt.outcome = if is_excused { RateOutcome::Undecided(reason) } else { RateOutcome::Failed(reason) };
             }
             if let Some(step) = self.refused_step(&results) {
@@ -124,7 +124,7 @@ impl CapacityPlan {
                 search.give_up();
             }
             on_run(&attempt, &results);
-            search.record_part(attempt, results.load_seconds / length.as_secs_f64());
+            search.record_part(attempt, results.load.load_seconds / length.as_secs_f64());
         }
         (search, Ok(()))
     }
@@ -225,12 +225,12 @@ fn arrival_profile(plan: &RunPlan) -> Result<(&'static str, Option<f64>), RunErr
 
 /// Evaluates a run at this rate by the standing of the objectives in its results.
 pub fn evaluate(rate: f64, _objectives: &[Objective], results: &RunResults) -> RateAttempt {
-    let p99 = results.latency_us.p99.filter(|_| results.trusted);
+    let p99 = results.load.latency_us.p99.filter(|_| results.trust.trusted);
     RateAttempt {
         rate,
         outcome: outcome(results),
         invalid: results.verdict == Verdict::Invalid,
-        achieved: results.rate.achieved,
+        achieved: results.load.rate.achieved,
         p99_us: p99.map(|p99| p99.finite().unwrap_or(f64::INFINITY)),
     }
 }
@@ -238,7 +238,7 @@ pub fn evaluate(rate: f64, _objectives: &[Objective], results: &RunResults) -> R
 fn outcome(results: &RunResults) -> RateOutcome {
     let invalid = (results.verdict == Verdict::Invalid).then(|| with_reason("invalid", results));
     // A backlog is no sign of the system's limit if other work has taken its processors.
-    let backlog = falls_behind(results).filter(|_| results.outside_work.is_none());
+    let backlog = falls_behind(results).filter(|_| results.trust.outside_work.is_none());
     let missed = invalid.into_iter().chain(missed(results)).chain(backlog);
     let missed: Vec<String> = missed.collect();
     if !missed.is_empty() {
@@ -287,12 +287,12 @@ const MIN_BACKLOG: f64 = 10.0;
 /// The backlog is the operations sent minus those completed, after the first fifth of the run. It
 /// may be as large as rate × max(p99 of that fifth, lateness of the generator).
 fn falls_behind(results: &RunResults) -> Option<String> {
-    let windows = &results.series.windows;
+    let windows = &results.performance.series.windows;
     let (first, later) = windows.split_at(windows.len().div_ceil(5));
     let baseline_p99_us = first.iter().filter_map(|window| finite(window.p99_us)).fold(0.0, f64::max);
     let sum = |field: fn(&report::Window) -> f64| later.iter().map(field).sum::<f64>();
     let (sent, completed, seconds) = (sum(|it| it.ok as f64), sum(|it| it.completed as f64), sum(|it| it.seconds));
-    let in_flight = baseline_p99_us.max(finite(results.lateness_us.max)?) / 1e6 * sent / seconds;
+    let in_flight = baseline_p99_us.max(finite(results.load.lateness_us.max)?) / 1e6 * sent / seconds;
     let allowed = MIN_BACKLOG.max(MAX_BACKLOG_SHARE * sent).max(in_flight);
     (sent - completed > allowed).then(|| {
         format!("falls behind: {:.0} of {:.0} operations a second answered", completed / seconds, sent / seconds)
@@ -313,13 +313,13 @@ mod tests {
         let window =
             Window { seconds: 0.25, ok: 250, completed: answered / 4, p99_us: micros(900.0), ..Window::default() };
         let mut results = RunResults::default();
-        (results.verdict, results.trusted) = (Verdict::Valid, standing != ObjectiveStatus::Unknown);
-        results.rate = Rate { asked: 1000.0, achieved: answered as f64 };
-        (results.latency_us.p50, results.latency_us.p99) = (micros(500.0), micros(p99_us));
-        results.lateness_us.max = micros(5000.0);
+        (results.verdict, results.trust.trusted) = (Verdict::Valid, standing != ObjectiveStatus::Unknown);
+        results.load.rate = Rate { asked: 1000.0, achieved: answered as f64 };
+        (results.load.latency_us.p50, results.load.latency_us.p99) = (micros(500.0), micros(p99_us));
+        results.load.lateness_us.max = micros(5000.0);
         results.objectives =
             vec![report::Objective { name: OBJECTIVES[0].name(), standing, ..report::Objective::default() }];
-        results.series = Series { window_seconds: 0.25, windows: vec![window; 20] };
+        results.performance.series = Series { window_seconds: 0.25, windows: vec![window; 20] };
         results
     }
 

@@ -95,7 +95,7 @@ impl BaselineRuns {
         let current = settings.values();
         let (mut runs, mut builds, mut mismatches) = (Vec::new(), BTreeSet::new(), Vec::new());
         for results in all {
-            let stored = stored_settings(&results.plan).values();
+            let stored = stored_settings(&results.reproduction.plan).values();
             match difference(&stored, &current) {
                 None => {
                     builds.insert(
@@ -120,7 +120,7 @@ impl BaselineRuns {
                 builds.join("; ")
             )));
         }
-        runs.sort_by(|a, b| a.started.cmp(&b.started));
+        runs.sort_by(|a, b| a.info.started.cmp(&b.info.started));
         let (mut notes, elsewhere) = machine_notes(&runs, &runner::machine::describe());
         match mismatches.len() {
             0 => {}
@@ -136,7 +136,7 @@ fn results_in(folder: &Path) -> Result<Vec<RunResults>, RunError> {
     let read = |folder: &Path| {
         RunResults::from_json(&std::fs::read_to_string(folder.join("results.json")).ok()?)
             .ok()
-            .filter(|results| !results.cut_short)
+            .filter(|results| !results.scope.cut_short)
     };
     if let Some(results) = read(folder) {
         return Ok(vec![results]);
@@ -175,7 +175,7 @@ fn difference(stored: &BTreeMap<String, String>, current: &BTreeMap<String, Stri
 fn machine_notes(runs: &[RunResults], this_machine: &[(String, String)]) -> (Vec<String>, bool) {
     let mut notes = BTreeSet::new();
     let mut elsewhere = false;
-    for fact in runs.iter().flat_map(|run| &run.machine) {
+    for fact in runs.iter().flat_map(|run| &run.reproduction.machine) {
         let Some((name, value)) = this_machine.iter().find(|(name, value)| *name == fact.name && *value != fact.value)
         else {
             continue;
@@ -201,8 +201,8 @@ mod tests {
 
     fn save_run(folder: &Path, name: &str, plan: &RunPlan, processor: &str) {
         let mut results = RunResults::default();
-        (results.plan, results.started) = (plan.effective.clone(), name.into());
-        results.machine = vec![Fact::new("processor", processor)];
+        (results.reproduction.plan, results.info.started) = (plan.effective.clone(), name.into());
+        results.reproduction.machine = vec![Fact::new("processor", processor)];
         std::fs::create_dir(folder.join(name)).expect("a folder");
         std::fs::write(folder.join(name).join("results.json"), results.to_json()).expect("written");
     }
@@ -218,7 +218,7 @@ mod tests {
         let error = read(&plan(&[("phases.load", "7s")])).expect_err("no such run");
         assert!(error.contains("`phases.load` is `5s` and here `7s`"), "{error}");
         let baseline = read(&plan(&[])).expect("one run");
-        assert_eq!((baseline.runs.len(), baseline.runs[0].started.as_str(), baseline.elsewhere), (1, "2", true));
+        assert_eq!((baseline.runs.len(), baseline.runs[0].info.started.as_str(), baseline.elsewhere), (1, "2", true));
         assert!(
             baseline.notes[0].contains("its processor is `Z80`") && baseline.notes[1].contains("1 run in"),
             "{:?}",

@@ -250,7 +250,7 @@ type ShrinkRule = fn(&FinishedRun) -> Vec<(String, &'static str, String)>;
 const SHRINK_RULES: [ShrinkRule; 4] = [shorter, fewer_faults, shorter, fewer_processes];
 
 fn fewer_faults(finished: &FinishedRun) -> Vec<(String, &'static str, String)> {
-    let ids: Vec<u32> = finished.results.faults.iter().map(|fault| fault.id).collect();
+    let ids: Vec<u32> = finished.results.scope.faults.iter().map(|fault| fault.id).collect();
     let list = |ids: Vec<u32>| format!("[{}]", comma_separated(&ids));
     let mut candidates = Vec::new();
     if !ids.is_empty() {
@@ -291,7 +291,7 @@ fn shorter(finished: &FinishedRun) -> Vec<(String, &'static str, String)> {
 }
 
 fn fewer_processes(finished: &FinishedRun) -> Vec<(String, &'static str, String)> {
-    let Ok(plan) = REGISTRY.read_stored_plan(&finished.results.plan) else { return Vec::new() };
+    let Ok(plan) = REGISTRY.read_stored_plan(&finished.results.reproduction.plan) else { return Vec::new() };
     let (setting, processes) = match plan.load.profile {
         workload::Profile::Closed { processes, .. } => ("load.processes", processes),
         _ => ("client.processes", plan.load.client.processes),

@@ -54,8 +54,8 @@ impl AuditReport {
         mut checks: Vec<Outcome>,
         has_reply: bool,
     ) -> Result<AuditReport, RunError> {
-        let folder = Folder::open(Path::new(&results.folder))?;
-        if !has_reply && results.operations.answered == 0 {
+        let folder = Folder::open(Path::new(&results.info.folder))?;
+        if !has_reply && results.load.operations.answered == 0 {
             let runs_before_start =
                 |name: &str| CHECKS.iter().any(|it| it.name == name && matches!(it.stage, Stage::BeforeStart(_)));
             for outcome in checks.iter_mut().filter(|it| it.status == Status::Passed && !runs_before_start(&it.check)) {
@@ -80,9 +80,9 @@ impl AuditReport {
         checks: Vec<Outcome>,
     ) -> Result<AuditReport, RunError> {
         let mut results = RunResults::new(&plan.name, plan.seed.0);
-        (results.run, results.folder) = (folder.id(), runner::folder::short_path(folder.path()));
+        (results.info.run, results.info.folder) = (folder.id(), runner::folder::short_path(folder.path()));
         let started_unix = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
-        results.started = jiff::Timestamp::from_second(started_unix as i64).unwrap_or_default().to_string();
+        results.info.started = jiff::Timestamp::from_second(started_unix as i64).unwrap_or_default().to_string();
         let mut record = RunRecord::default();
         (record.format, record.run, record.plan, record.seed) =
             (runner::record::FORMAT, folder.id(), plan.name.clone(), plan.seed.0);
@@ -122,12 +122,12 @@ impl AuditReport {
         };
         AuditReport {
             version: FORMAT,
-            name: results.name.clone(),
+            name: results.info.name.clone(),
             plan: request.plan.source.name.into(),
             seed: results.seed,
-            testbed: results.testbed.clone(),
-            started: results.started.clone(),
-            folder: results.folder.clone(),
+            testbed: results.info.testbed.clone(),
+            started: results.info.started.clone(),
+            folder: results.info.folder.clone(),
             exit_code,
             checks,
         }
@@ -225,8 +225,8 @@ fn about(check: &str) -> &'static str {
 
 /// Without a load, only a reply to a check shows that the system is alive.
 fn workload_outcome(results: &RunResults, has_reply: bool) -> Outcome {
-    let is_idle = results.operations.asked() == 0 && results.rate.asked == 0.0;
-    let summary = count(results.operations.asked() as usize, "operation");
+    let is_idle = results.load.operations.total() == 0 && results.load.rate.asked == 0.0;
+    let summary = count(results.load.operations.total() as usize, "operation");
     let outcome = match results.exit_code {
         1 => {
             let finding = Finding::new(

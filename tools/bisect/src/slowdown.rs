@@ -61,7 +61,7 @@ fn round(
     let mut pair_results = [RunResults::default(), RunResults::default()];
     for side in if seed % 2 == 1 { [0, 1] } else { [1, 0] } {
         let why = match bench.run(pair[side], seed, &format!("round {seed}"))? {
-            TestResult::Ended { results: Some(results), .. } if results.testbed == "virtual" => {
+            TestResult::Ended { results: Some(results), .. } if results.info.testbed == "virtual" => {
                 return Err(BisectError::Usage(
                     "virtual time does not measure speed; add `--set testbed=loopback`".into(),
                 ));

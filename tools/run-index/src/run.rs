@@ -213,7 +213,7 @@ impl IndexedRun {
             }
         };
         let Some(results) = results else { return (run, None) };
-        let variant = Variant::from_plan(&results.plan);
+        let variant = Variant::from_plan(&results.reproduction.plan);
         run.variant.clone_from(&variant.id);
         run.add_results(results);
         (run, Some(variant))
@@ -234,14 +234,15 @@ impl IndexedRun {
     }
 
     fn add_results(&mut self, results: RunResults) {
-        let versions = results.versions.iter().filter(|fact| fact.name != "assize");
+        let versions = results.reproduction.versions.iter().filter(|fact| fact.name != "assize");
         self.version = versions.map(|fact| format!("{} {}", fact.name, fact.value)).collect::<Vec<_>>().join(", ");
-        let fact = |name| results.machine.iter().find(|fact| fact.name == name).map_or("?", |fact| &fact.value);
+        let fact =
+            |name| results.reproduction.machine.iter().find(|fact| fact.name == name).map_or("?", |fact| &fact.value);
         self.machine = format!("{}, {} cores", fact("processor"), fact("cores"));
         self.status = match results.exit_code {
             0 => RunStatus::Passed,
             1 => RunStatus::Failed,
-            _ if results.cut_short => RunStatus::Unfinished,
+            _ if results.scope.cut_short => RunStatus::Unfinished,
             _ => RunStatus::Unknown,
         };
         self.verdict = results.verdict.name().to_string();
@@ -251,9 +252,9 @@ impl IndexedRun {
         self.examples = Vec::from_iter(signatures.iter().map(|signature| signature.example(&findings))).join("\n");
         self.kinds = signatures.iter().map(|signature| signature.kind).collect();
         self.signatures = Vec::from_iter(signatures.into_iter().map(|signature| signature.text)).join("\n");
-        (self.seed, self.seconds, self.trusted) = (results.seed, results.seconds, results.trusted);
-        (self.plan, self.started) = (results.name.clone(), results.started.clone());
-        (self.system, self.testbed) = (results.system.clone(), results.testbed.clone());
+        (self.seed, self.seconds, self.trusted) = (results.seed, results.info.seconds, results.trust.trusted);
+        (self.plan, self.started) = (results.info.name.clone(), results.info.started.clone());
+        (self.system, self.testbed) = (results.info.system.clone(), results.info.testbed.clone());
         let table = CompareTable::from_results("", CompareMethod::InTurn, &[(String::new(), vec![results])]);
         let value = |metric: Metric| table.rows[0].figures.iter().find(|it| it.name == metric.title())?.runs[0];
         [self.rate, self.p50_us, self.p99_us, self.cpu_us, self.recovery_us] =

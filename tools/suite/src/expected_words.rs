@@ -1,6 +1,6 @@
 //! Matches the form of `expect.invalid` that gives words which must occur in a report.
 
-use report::{Finding, FindingKind, Problem, Verdict};
+use report::{Finding, FindingKind, Verdict};
 use serde_json::Value;
 
 /// The fields that hold names which the user has chosen.
@@ -8,7 +8,7 @@ const NAMES: [&str; 10] =
     ["key", "item", "account", "step", "location", "node", "function", "scenario", "command", "test"];
 /// Parts of titles that stand for a kind.
 const PHRASES: [&str; 5] =
-    [Problem::NO_RECOVERY, Problem::NODE_EXIT, "assertion failed", "acknowledged write", "acknowledged writes"];
+    ["did not recover", "ended by itself", "assertion failed", "acknowledged write", "acknowledged writes"];
 
 /// Whether the words occur, whole and in this order, in a text about the violations. Words that stand
 /// for a kind are not looked for in names: an item called `stale read` is no stale read.

@@ -92,9 +92,9 @@ pub fn render_page(
     series: TickSeries,
 ) -> String {
     let mut results = crate::run_results(load, objectives);
-    (results.name, results.servers) = (format!("{} {url}", config.method), server_results(config, load));
-    results.series.window_seconds = series.windows.first().map_or(0.0, |window| window.seconds);
-    results.series.windows = series.windows;
+    (results.info.name, results.breakdown.servers) = (format!("{} {url}", config.method), server_results(config, load));
+    results.performance.series.window_seconds = series.windows.first().map_or(0.0, |window| window.seconds);
+    results.performance.series.windows = series.windows;
     results
         .notes
         .push("The charts count a request when it ends, and show the worst quarter of a second of each window.".into());

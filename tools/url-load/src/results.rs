@@ -40,9 +40,9 @@ pub fn run_results(load: &LoadResults, objectives: &[LoadObjective]) -> RunResul
     let statuses = outcome.statuses.iter().filter(|(status, _)| !outcome.is_good(*status));
     let statuses = statuses.map(|(status, count)| (format!("status {status}"), *count));
     let errors = statuses.chain(outcome.unanswered().map(|(kind, count)| (kind.to_string(), count)));
-    results.errors = errors.map(|(kind, count)| ErrorCount { kind, count }).collect();
+    results.breakdown.errors = errors.map(|(kind, count)| ErrorCount { kind, count }).collect();
     results.objectives = objectives.iter().map(|objective| objective.result(outcome)).collect();
-    (results.load_agents, results.reasons) = (load.agents.clone(), load.agents.missing_load());
+    (results.extras.load_agents, results.reasons) = (load.agents.clone(), load.agents.missing_load());
     results.notes.extend(load.address_notes.iter().cloned());
     if load.is_interrupted {
         results.reasons.push(INTERRUPTED.into());
@@ -64,7 +64,7 @@ pub fn run_results(load: &LoadResults, objectives: &[LoadObjective]) -> RunResul
         }
     }
     if results.reasons.is_empty() {
-        results.diagnosis.bottleneck = bottleneck(outcome, &measured, objectives);
+        results.performance.diagnosis.bottleneck = bottleneck(outcome, &measured, objectives);
     }
     results.conclude();
     results

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use check_types::AnomalyType;
+use check_types::{AnomalyLocation, AnomalyType};
 
 use super::{Findings, Logs, POLL, Record, SEND, records};
 
@@ -60,7 +60,7 @@ fn check_flow(logs: &Logs<'_>, readers: &[Vec<usize>], findings: &mut Findings) 
     let calls = &logs.history.calls;
     let mut report = |kind, because: &str, path: Vec<usize>| {
         let polls: Vec<usize> = path.iter().filter_map(|&call| logs.polled_by[call]).collect();
-        findings.add(kind, String::new(), because.to_string(), path.into_iter().chain(polls));
+        findings.add(kind, AnomalyLocation::WholeHistory, because.to_string(), path.into_iter().chain(polls));
     };
     // A topological sort. `latest` is the last invoked of an operation and its dependencies.
     let (mut in_degree, mut latest): (_, Vec<usize>) = (vec![0_usize; calls.len()], (0..calls.len()).collect());

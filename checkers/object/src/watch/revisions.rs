@@ -51,7 +51,7 @@ struct Contradiction {
 fn check_key(part: KeyHistory<'_>) -> Findings {
     let mut findings = Findings::default();
     if let Err(Contradiction { kind, because, witness }) = check_rules(part) {
-        findings.add(kind, part.name(), because, witness);
+        findings.add(kind, part.location(), because, witness);
     }
     findings
 }

@@ -12,9 +12,6 @@ use super::saturate::{Contradiction, Graph, Saturation};
 use crate::cycles::{FoundCycle, collapse_instants};
 use crate::explain::{precedence, show_transaction};
 
-#[doc(hidden)]
-pub use crate::compat::explain::*;
-
 /// The maximum number of sentences; a longer explanation is cut short.
 const MAX_SENTENCES: usize = 60;
 /// The number of pairs tried in search of the shortest case split.

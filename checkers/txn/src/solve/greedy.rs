@@ -19,9 +19,6 @@ use super::problem::{Data, times};
 use crate::graph::{Adjacency, session_edges};
 use crate::weak::NOBODY;
 
-#[doc(hidden)]
-pub use crate::compat::greedy::*;
-
 const NONE: u32 = u32::MAX;
 /// The maximum recursion depth of dependencies.
 const MAX_DEPTH: usize = 1000;

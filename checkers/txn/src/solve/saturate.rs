@@ -21,9 +21,6 @@ use super::problem::Problem;
 use super::rules::{NOBODY, Rules};
 use crate::graph::{Adjacency, components};
 
-#[doc(hidden)]
-pub use crate::compat::saturate::*;
-
 /// The maximum number of words in the clocks (1 GB).
 const MAX_CLOCK_WORDS: usize = 1 << 28;
 const MAX_ROUNDS: usize = 1000;

@@ -13,9 +13,6 @@ use super::clauses::Clauses;
 use super::form::Form;
 use super::saturate::Graph;
 
-#[doc(hidden)]
-pub use crate::compat::search::*;
-
 /// Conflicts before the first restart.
 const FIRST_RESTART: u64 = 256;
 /// The maximum number of pairs (about 2 GB).

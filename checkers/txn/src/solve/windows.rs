@@ -19,9 +19,6 @@ use super::{Effort, Solution, commits, greedy, order};
 use crate::graph::Adjacency;
 use crate::weak::NOBODY;
 
-#[doc(hidden)]
-pub use crate::compat::windows::*;
-
 /// The maximum number of transactions in a window.
 pub const MAX_WINDOW: usize = 4000;
 /// The step budget of one window.

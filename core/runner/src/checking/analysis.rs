@@ -11,7 +11,7 @@ use check::{Model, Options};
 use history::event::Events;
 use history::{ErrorKind, History, OpenError, Phase, agent_times};
 use measure::{ClientStats, FaultSpan, LoopMode, Measurement, ObjectiveInputs, ResourceSample, Span, Trust};
-use report::{AgentsReport, Command, Fact, Finding, FindingKind, RunResults, Verdict};
+use report::{AgentsReport, Finding, FindingKind, RunResults, Verdict};
 use sut::{MessageRecord, MessageTrace, RunError, SentOperation};
 
 use self::lost_writes::LostWrites;
@@ -25,9 +25,9 @@ use crate::plan::RunPlan;
 use crate::registry::Registry;
 use crate::run_folder::end_record::{self, EndRecord};
 use crate::run_folder::fault_facts::FaultFactsById;
-use crate::run_folder::folder::{Folder, rfc3339, shell_word, short_path};
+use crate::run_folder::folder::Folder;
 use crate::run_folder::record::{
-    AdminRecord, EarlyStopRecord, FaultRecord, LeaderRecord, Metrics, OPTIONAL_FAULTS_FILE, RunRecord, Usage,
+    AdminRecord, EarlyStopRecord, FaultRecord, Metrics, OPTIONAL_FAULTS_FILE, RunRecord, Usage,
 };
 
 mod blame;
@@ -45,6 +45,7 @@ mod mentions;
 mod node_metrics;
 mod outside_work;
 mod over_time;
+mod recorded;
 mod servers;
 mod service_names;
 mod steps;
@@ -219,19 +220,19 @@ impl StoredRun {
 
     fn results(&self, cached_report: Option<&check::Report>) -> Result<RunResults, RunError> {
         let mut results = self.base_results();
-        node_metrics::add(&mut results, &self.folder);
+        results.performance.node_metrics = node_metrics::read(&self.folder, &mut results.notes);
         if !self.plan.load.is_sent || (!self.record.complete && self.history.is_empty()) {
             let evidence = self.evidence();
             let has_failed = !evidence.findings.is_empty() || self.nodes_check().verdict == Verdict::Invalid;
             if self.record.complete || !self.plan.load.is_sent || has_failed {
                 results.notes.extend(evidence.notes);
-                (results.tables, results.trusted) = (self.review.tables.clone(), true);
-                results.nodes_over_time = report::growth::node_series(&self.footprints);
+                (results.extras.tables, results.trust.trusted) = (self.review.tables.clone(), true);
+                results.performance.nodes_over_time = report::growth::node_series(&self.footprints);
                 self.add_findings(&mut results, &self.find_lost_writes(), evidence.findings);
             }
             self.conclude(&mut results, evidence.checks);
             self.add_timeline(&mut results, &[], None);
-            let traffic = self.add_diagrams(&mut results);
+            let traffic = self.add_diagrams(&mut results.findings);
             self.add_summaries(&mut results, None, traffic.as_ref());
             drop_untested_faults(&mut results, &evidence.untested_faults);
             return Ok(results);
@@ -248,24 +249,24 @@ impl StoredRun {
         let lost = LostWrites { lost_tasks, ..self.find_lost_writes() };
         self.check_logs(&lost, &mut evidence);
         results.notes.extend(self.review.notes.iter().cloned().chain(evidence.notes));
-        (results.tasks, results.tables) = (self.review.tasks.clone(), self.review.tables.clone());
+        (results.extras.tasks, results.extras.tables) = (self.review.tasks.clone(), self.review.tables.clone());
         results.add_client_stats(&self.clients, &measured);
         self.add_log_traffic(&mut results);
         if !self.steps.is_empty() {
             results.add_request_times(&self.clients);
         }
-        self.add_anomalies(&mut results, check)?;
+        (results.findings, results.trace.messages) = self.anomaly_findings(check)?;
         let models: Vec<_> = checked.iter().map(|it| (it.model.clone(), is_valid(&it.report.verdict))).collect();
         let inputs = ObjectiveInputs { measured: &measured, trust: &trust, lost_writes: lost.count, models: &models };
         let mut objectives = self.objectives(&steps, &inputs);
         objectives.extend(self.unexpected_losses(check, &lost, &inputs));
         self.excuse_outside_work(&mut results, &mut objectives, &measured);
-        results.diagnosis = self.diagnose(&objectives);
-        results.over_time = self.over_time(&objectives);
+        results.performance.diagnosis = self.diagnose(&objectives);
+        results.performance.over_time = self.over_time(&objectives);
         results.objectives = objectives.into_iter().map(|evaluated| evaluated.result.into()).collect();
         results
             .objectives
-            .extend(self.plan.checks.call_limits.iter().flat_map(|it| it.evaluate(&results.diagnosis.requests)));
+            .extend(self.plan.checks.call_limits.iter().flat_map(|it| it.evaluate(&results.performance.diagnosis.requests)));
         self.add_findings(&mut results, &lost, evidence.findings);
         results.findings.extend(checked.iter().flat_map(|model| self.undecided_model(model)));
         if let Some(finding) = self.unexplained_stop(check) {
@@ -275,14 +276,13 @@ impl StoredRun {
         self.check_usual_errors(&mut results, &inputs);
         // Lost writes of other objects than registers are anomalies too.
         let anomalies = check.anomalies.iter().map(|anomaly| anomaly.indices.clone());
-        let of_object =
-            || Some(check.anomalies.iter().find(|anomaly| anomaly.anomaly_type().is_loss())?.indices.clone());
+        let of_object = || Some(check.anomalies.iter().find(|anomaly| anomaly.kind.is_loss())?.indices.clone());
         let first_loss = lost.register_writes.first().map(|lost| vec![lost.write, lost.read]).or_else(of_object);
         let witnesses =
             Vec::from_iter(lost.finding().map(|_| first_loss.unwrap_or_default()).into_iter().chain(anomalies));
         self.add_timeline(&mut results, &witnesses, None);
-        self.blame_requests(&mut results, &witnesses);
-        let traffic = self.add_diagrams(&mut results);
+        self.blame_requests(&mut results.findings, &witnesses);
+        let traffic = self.add_diagrams(&mut results.findings);
         self.add_summaries(&mut results, Some(check), traffic.as_ref());
         self.add_early_stop(&mut results);
         drop_untested_faults(&mut results, &evidence.untested_faults);
@@ -303,42 +303,41 @@ impl StoredRun {
         if let Some(sessions) = sessions.filter(|it| (0..self.steps.len()).any(|step| it.marks_iterations(step))) {
             steps.count_marked(&self.history, self.events()?, sessions);
         }
-        steps.add_to(results);
-        results.servers = servers::results(&self.plan.system, self.timed_history(), self.span());
-        if self.has_reasons(results) {
-            results.error_messages = steps::reasons(self.events()?);
-            results.notes.extend(results.error_messages.iter().map(|report::ErrorCount { kind, count }| {
+        steps.add_to(&mut results.breakdown);
+        results.breakdown.servers = servers::results(&self.plan.system, self.timed_history(), self.span());
+        if self.has_reasons(results.load.operations) {
+            results.breakdown.error_messages = steps::reasons(self.events()?);
+            results.notes.extend(results.breakdown.error_messages.iter().map(|report::ErrorCount { kind, count }| {
                 if *count == 1 { kind.clone() } else { format!("{count} times: {kind}") }
             }));
         }
-        results.fault_phases = fault_phases::measure(&self.faults, &measured.series);
+        results.performance.fault_phases = fault_phases::measure(&self.faults, &measured.series);
         // Moves skip operations, so their rate says nothing about an overload.
         if self.plan.schedule.moves.is_empty() {
-            results.stress = report::Stress::new(measured, &self.plan.checks.objectives);
+            results.performance.stress = report::Stress::new(measured, &self.plan.checks.objectives);
         }
-        results.nodes_over_time = report::growth::node_series(&self.footprints);
-        results.resources =
+        results.performance.nodes_over_time = report::growth::node_series(&self.footprints);
+        results.performance.resources =
             self.metrics.as_ref().and_then(|metrics| metrics.usage.as_ref()).map(|usage| resources(usage, measured));
-        results.load_agents = self.agents.clone();
+        results.extras.load_agents = self.agents.clone();
         Ok(steps)
     }
 
-    /// Adds the counterexamples with their context, and the messages around the first.
-    fn add_anomalies(&self, results: &mut RunResults, check: &check::Report) -> Result<(), RunError> {
-        results.anomalies = check.anomalies.iter().map(|violation| anomaly(check, violation)).collect();
-        for (anomaly, around) in results.anomalies.iter_mut().zip(self.anomaly_contexts(check)?) {
-            anomaly.story.extend(around);
-        }
-        let trace = self.message_trace(&self.counterexample_operations(check)?);
-        results.messages = trace.messages.into_iter().map(message).collect();
-        if let Some(first) = results.anomalies.first_mut() {
-            first.story.extend(trace.explanation);
-        }
+    /// The findings of the checker's anomalies, with their context, and the messages around the first.
+    fn anomaly_findings(&self, check: &check::Report) -> Result<(Vec<Finding>, Vec<report::Message>), RunError> {
+        let contexts = self.anomaly_contexts(check)?;
+        let mut trace = self.message_trace(&self.counterexample_operations(check)?);
         let mut mentions = check.anomalies.first().map(|first| self.log_mentions(first)).unwrap_or_default();
-        for (found, shown) in check.anomalies.iter().zip(&results.anomalies) {
-            results.findings.push(Finding::from_anomaly(found.anomaly_type(), shown).with_evidence(mentions.drain(..)));
+        let mut findings = Vec::new();
+        for (anomaly, context) in check.anomalies.iter().zip(contexts) {
+            let mut shown = counterexample(check, anomaly);
+            shown.story.extend(context);
+            // The messages and the mentions in logs are those of the first anomaly.
+            shown.story.append(&mut trace.explanation);
+            let finding = Finding::from_anomaly(anomaly.kind, &anomaly.name, &anomaly.location);
+            findings.push(finding.with_counterexample(shown).with_evidence(mentions.drain(..)));
         }
-        Ok(())
+        Ok((findings, trace.messages.into_iter().map(message).collect()))
     }
 
     /// The objectives of the plan, then those of its steps.
@@ -392,7 +391,7 @@ impl StoredRun {
             results.checks.extend(of_nodes.filter(|check| check.verdict == Verdict::Invalid).chain(evidence_checks));
             results.checks.extend(self.agents_check());
         }
-        if self.was_stopped_by_checker() && results.anomalies.is_empty() && results.reasons.is_empty() {
+        if self.was_stopped_by_checker() && !results.has_anomalies() && results.reasons.is_empty() {
             findings::add_reason(results, Finding::new(FindingKind::StoppedEarly));
         }
         for done in self.admin.iter().filter(|done| done.outcome != "ok") {
@@ -448,7 +447,7 @@ impl StoredRun {
 
     /// Whether clients have recorded error texts for operations that did not end as the plan
     /// expects.
-    fn has_reasons(&self, results: &RunResults) -> bool {
+    fn has_reasons(&self, operations: report::Operations) -> bool {
         let unexpected = |error: &ErrorKind| {
             matches!(
                 error,
@@ -463,7 +462,7 @@ impl StoredRun {
             true if !self.plan.system.driver_properties().keeps_error_texts => {
                 self.checker.described && self.history.operations.error.iter().any(unexpected)
             }
-            _ => results.operations.total() > results.operations.answered,
+            _ => operations.total() > operations.answered,
         }
     }
 
@@ -650,90 +649,14 @@ impl StoredRun {
             None => Trust::Untrusted("the run did not finish, so the generator's lateness is not known".into()),
         }
     }
-
-    fn base_results(&self) -> RunResults {
-        let record = &self.record;
-        let fact = |(name, value): &(String, String)| Fact::new(name, value);
-        let folder = short_path(self.folder.path());
-        let metrics = self.metrics.clone().unwrap_or_default();
-        let repeats = match (self.repeats_exactly, &metrics.may_differ) {
-            (true, None) => "repeat it exactly".to_string(),
-            (true, Some(why)) => format!("repeat it (may differ: {why})"),
-            (false, _) => "repeat the schedule (not the interleaving)".to_string(),
-        };
-        let quoted = shell_word(&folder);
-        let repeat = vec![
-            Command::new(&repeats, format!("assize run {quoted}/plan.toml")),
-            Command::new("check it again", format!("assize check {quoted}")),
-            Command::new("look at the history", format!("assize export {quoted} --format edn")),
-        ];
-        let mut notes = record.notes.clone();
-        notes.extend(self.admin.iter().map(|done| format!("admin operation {}", done.describe())));
-        if !self.dropped_faults.is_empty() {
-            let which = match self.early_stop {
-                Some(_) => "faults that had not come or had no effect when the load was stopped",
-                None => "optional faults that were skipped or had no effect",
-            };
-            notes.push(format!("{which}: {}", self.dropped_faults.len()));
-        }
-        let missed = self.faults.iter().filter(|fault| !fault.has_begun());
-        notes.extend(missed.map(|fault| format!("fault #{}: {}", fault.id, fault.evidence.join("; "))));
-        let (sent, answered) = metrics.final_reads;
-        if answered < sent && self.end.is_none() {
-            notes.push(format!("{} of {sent} final reads got no answer", sent - answered));
-        }
-        let mut results = RunResults::default();
-        (results.name, results.seed) = (record.plan.clone(), record.seed);
-        (results.run, results.folder) = (record.run.clone(), folder);
-        (results.system, results.testbed) = (record.system.clone(), record.testbed.clone());
-        results.nodes = base::NodeId::all(record.nodes).map(|node| node.to_string()).collect();
-        (results.started, results.seconds) = (rfc3339(record.started_unix), record.seconds);
-        results.elections = self.elections(&metrics);
-        results.faults = self.faults.iter().map(StoredRun::fault).collect();
-        (results.left_out, results.dropped_faults) = (record.left_out.clone(), self.dropped_faults.clone());
-        results.untested.extend(report::skipped::untested(&record.left_out).chain(self.review.untested.clone()));
-        results.untested.accept(&self.plan.checks.accepted.untested);
-        results.tests = self.review.tests.clone();
-        results.cut_short = !record.complete;
-        results.leaders = metrics.leaders.iter().map(StoredRun::leader).collect();
-        (results.notes, results.repeat) = (notes, repeat);
-        results.versions = record.versions.iter().map(fact).collect();
-        results.machine = record.machine.iter().map(fact).collect();
-        (results.plan, results.cause) = (self.plan_text.clone(), self.folder.read_json(report::FailureCause::FILE));
-        results
-    }
-
-    /// Counts the changes of leader in the load phase, without the first leader that was seen.
-    fn elections(&self, metrics: &Metrics) -> u64 {
-        let later = metrics.leaders.iter().skip(1);
-        later.filter(|leader| leader.at_ns >= self.load_start().nanos()).count() as u64
-    }
-
-    fn leader(leader: &LeaderRecord) -> report::Leader {
-        report::Leader { at: Time(leader.at_ns).seconds(), node: leader.node.clone(), term: leader.epoch }
-    }
-
-    fn fault(fault: &FaultRecord) -> report::Fault {
-        report::Fault {
-            id: fault.id,
-            kind: fault.kind.clone(),
-            target: fault.target.clone(),
-            nodes: fault.nodes.clone(),
-            start: Time(fault.start_ns).seconds(),
-            end: Time(fault.end_ns).seconds(),
-            evidence: fault.evidence.clone(),
-            proven: fault.proven,
-            ..report::Fault::default()
-        }
-    }
 }
 
 /// A pass does not claim the optional faults that no work has met. A failure keeps them, because they
 /// may be its cause.
 fn drop_untested_faults(results: &mut RunResults, untested: &[u32]) {
     if results.verdict == Verdict::Valid && !untested.is_empty() {
-        results.faults.retain(|fault| !untested.contains(&fault.id));
-        results.dropped_faults.extend(untested);
+        results.scope.faults.retain(|fault| !untested.contains(&fault.id));
+        results.scope.dropped_faults.extend(untested);
         results.notes.push(format!("optional faults that met no work: {}", untested.len()));
     }
 }
@@ -774,7 +697,7 @@ fn model_check(check: &check::Report, seconds: f64) -> report::Check {
         check::Verdict::Invalid => match check.anomalies.first() {
             Some(first) if check.broken > 1 => {
                 // `broken` counts keys for registers, and kinds of anomaly for other objects.
-                let counts_keys = check.isolation.is_none() && !matches!(first.kind, check::AnomalyKind::Object(_));
+                let counts_keys = !first.operations.is_empty() && first.kind.is_of_one_register();
                 let what = if counts_keys { [" key", " keys"][usize::from(check.broken > 2)] } else { "" };
                 format!("{}, and {}{what} more", first.title, check.broken - 1)
             }
@@ -791,7 +714,7 @@ fn model_check(check: &check::Report, seconds: f64) -> report::Check {
     report::Check { model: check.model.to_string(), verdict, reason, operations: check.operations as u64, seconds }
 }
 
-fn anomaly(check: &check::Report, violation: &check::Anomaly) -> report::Anomaly {
+fn counterexample(check: &check::Report, violation: &check::Anomaly) -> report::Anomaly {
     report::Anomaly {
         model: check.model.to_string(),
         title: violation.title.clone(),

@@ -186,7 +186,7 @@ pub(crate) fn mistake_of_trial(folder: &Path) -> Option<Finding> {
     })
 }
 
-pub(crate) fn stored_verdict(folder: &Path) -> Option<CustomVerdict> {
+fn stored_verdict(folder: &Path) -> Option<CustomVerdict> {
     Folder::open(folder).ok()?.read_json(FILE)
 }
 

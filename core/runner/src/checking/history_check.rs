@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use check::workload::RETENTION;
-use check::{AnomalyType, CheckError, CheckRequest, InitialSetting, Loss, Model, Options, Report, Verdict};
+use check::{AnomalyType, CheckError, CheckRequest, Loss, Model, Options, Report, Verdict};
 use history::event::{EventKind, Events, Value};
 use history::{Columns, ErrorKind, Function, History, NIL, Outcome, Phase};
 
@@ -126,7 +126,7 @@ impl HistoryChecker {
         let before = report.anomalies.len();
         report.anomalies.retain(|anomaly| {
             let has_final_read = anomaly.indices.iter().any(|index| is_final(*index as usize));
-            let kind = anomaly.anomaly_type();
+            let kind = anomaly.kind;
             // Only a fully drained queue proves that a value is lost.
             kind != AnomalyType::LostValue && (has_final_read || !kind.needs_final_read())
         });
@@ -163,7 +163,7 @@ impl HistoryChecker {
         let mut report = self.without_unproven(workload.check(events, &request)?, is_final);
         if self.has_tasks {
             // Lost tasks have a finding that counts them, so one counterexample is enough.
-            report.anomalies.dedup_by_key(|anomaly| anomaly.anomaly_type());
+            report.anomalies.dedup_by_key(|anomaly| anomaly.kind);
         }
         let unread = self.has_own_reads().then(|| self.nothing_came_out(events)).flatten();
         if report.verdict == Verdict::Invalid
@@ -202,10 +202,9 @@ impl HistoryChecker {
         let mut report =
             self.without_unproven(report, |index| history.operations.phase.get(index) == Some(&Phase::Final));
         // Only a user-defined system can have an initial value, so no other gets the hint.
-        for anomaly in report.anomalies.iter_mut().filter(|_| !self.described) {
-            let values = anomaly.operations.iter().flat_map(|it| [it.completion.result, it.request.expected]);
-            let hints = Vec::from_iter(values.map(|value| InitialSetting::Plan.hint(&history.value_name(value))));
-            anomaly.story.retain(|line| !hints.contains(line));
+        for anomaly in report.anomalies.iter_mut().filter(|it| it.facts.has_initial_hint && !self.described) {
+            anomaly.story.pop();
+            anomaly.facts.has_initial_hint = false;
         }
         let report = report.unless_unobserved(|| check::workload::observed::registers(&history.operations));
         let Some(unread) = self.never_read_reason(&history.operations) else {

@@ -82,7 +82,7 @@ pub fn execute_on(
     folder.close();
     if let (Ok(Some(results)), true) = (&analyzed, outcome.is_ok() || is_interrupted) {
         let (verdict, exit_code) = (results.verdict.name().into(), results.exit_code);
-        journal.emit(Event::Finished { verdict, exit_code, folder: results.folder.clone() })?;
+        journal.emit(Event::Finished { verdict, exit_code, folder: results.info.folder.clone() })?;
     }
     // The error that ended the run takes precedence over an error in saving it.
     let results = outcome.and(analyzed).map_err(|error| with_salvage(error, &folder))?;

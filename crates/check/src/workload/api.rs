@@ -6,11 +6,13 @@
 //!   `n` of its `requests`. Its `facts` are for the summary of a run.
 
 use check_report::Report;
-use check_types::AnomalyType;
+use check_types::{AnomalyType, RequestFacts, WrongField};
 use history::event::{Events, Value};
 
 use super::timed::{self, TimedOperation, Violation};
 use super::{CheckError, CheckRequest, Workload};
+
+mod stored;
 
 pub(super) static API: Workload = Workload {
     name: "api",
@@ -43,7 +45,26 @@ fn violation<'h>(found: Value<'h>, requests: &'h [TimedOperation<'h>]) -> Violat
     let witness = blamed.map(|request| (request, describe(request))).collect();
     let mut violation = Violation::new(kind.unwrap_or(AnomalyType::RequestRace), text("location"), witness);
     violation.notes = list("explanation").filter_map(Value::word).collect();
+    let lines = Vec::from_iter(violation.notes.iter().map(|line| line.to_string()));
+    violation.facts.requests = match found.get("facts") {
+        Some(facts) => request_facts(facts, lines),
+        None => stored::request_facts(lines),
+    };
     violation
+}
+
+fn request_facts(facts: Value<'_>, mut details: Vec<String>) -> RequestFacts {
+    // A summary names the fault in a sentence of its own.
+    let fault_line = facts.get("fault_line").and_then(Value::integer).map(|line| line as usize);
+    if let Some(line) = fault_line.filter(|line| *line < details.len()) {
+        details.remove(line);
+    }
+    RequestFacts { details, wrong_field: wrong_field(facts), names_requests: facts.get("names_requests").is_some() }
+}
+
+fn wrong_field(facts: Value<'_>) -> Option<WrongField> {
+    let text = |name| facts.get(name)?.word().map(String::from);
+    Some(WrongField { name: text("field")?, seen: text("seen")?, expected: text("expected")? })
 }
 
 fn describe(operation: &TimedOperation<'_>) -> String {

@@ -59,5 +59,6 @@ fn difference<'h>(job: &'h TimedOperation<'h>, forbidden: &[(&str, AnomalyType)]
     let what = format!("got {} records: {}", show_count(count("records")), counts.join(", "));
     let mut violation = Violation::new(*kind, job.argument("job").unwrap_or("a job"), vec![(job, what)]);
     violation.notes.extend(job.result("examples").into_iter().flat_map(Value::items).filter_map(Value::word));
+    violation.facts.conclusion = violation.notes.last().map(|example| example.to_string());
     Some(violation)
 }

@@ -5,7 +5,7 @@
 //! and stock; `others` passes the operations on any other object to that object's checker.
 
 use check_report::{Anomaly, Report};
-use check_types::{AnomalyType, Verdict};
+use check_types::{AnomalyLocation, AnomalyType, Verdict};
 use history::Outcome;
 use history::event::Events;
 
@@ -21,9 +21,6 @@ use step::{Step, StepOperation};
 const CONSISTENT: &str = "consistent";
 /// The model that checks only the responses, for plans whose steps declare no operations.
 const ANSWERS: &str = "expected-answers";
-
-/// The location of an anomaly in the total of the accounts.
-pub(super) const ALL_ACCOUNTS: &str = "all accounts";
 
 const AUDIT_HINT: &str = "`[[workload.audit]]` reads at both ends of the run";
 
@@ -82,21 +79,19 @@ fn unexpected(steps: &[Step]) -> Vec<Anomaly> {
         if count > 1 {
             story.push(format!("so it was {count} times"));
         }
-        anomaly(AnomalyType::UnexpectedAnswer, format!("step `{}`", step.name()), story, &[step])
+        let mut anomaly = Anomaly::new(AnomalyType::UnexpectedAnswer, AnomalyLocation::Step(step.name().to_string()));
+        anomaly.facts.conclusion = Some(mismatch.to_string());
+        with_witness(Anomaly { story, ..anomaly }, &[step])
     };
     groups.into_iter().map(explain).collect()
 }
 
-/// An anomaly with these steps as its witness.
-fn anomaly(kind: AnomalyType, location: String, story: Vec<String>, steps: &[&Step]) -> Anomaly {
-    let full_title = format!("{}, {location}", kind.title());
+/// Makes these steps the witness of an anomaly, and draws them.
+fn with_witness(anomaly: Anomaly, steps: &[&Step]) -> Anomaly {
     let bars: Vec<_> = steps.iter().map(|step| step.bar()).collect();
     Anomaly {
-        kind: kind.into(),
-        drawing: Some(check_report::picture::draw(&full_title, &bars, &[])),
-        title: full_title,
-        story,
-        operations: Vec::new(),
+        drawing: Some(check_report::picture::draw(&anomaly.title, &bars, &[])),
         indices: steps.iter().map(|step| step.index).collect(),
+        ..anomaly
     }
 }

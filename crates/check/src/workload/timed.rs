@@ -3,7 +3,7 @@
 use base::Time;
 use check_report::picture::{self, Bar};
 use check_report::{Anomaly, Report};
-use check_types::{AnomalyType, Verdict};
+use check_types::{AnomalyFacts, AnomalyLocation, AnomalyType, Verdict};
 use history::event::{EventError, EventPair, Events, Value};
 use history::{Outcome, Phase};
 
@@ -67,18 +67,19 @@ pub(super) struct Violation<'h> {
     witness: Vec<(&'h TimedOperation<'h>, String)>,
     /// Further lines of the explanation.
     pub notes: Vec<&'h str>,
+    pub facts: AnomalyFacts,
 }
 
 impl<'h> Violation<'h> {
     pub fn new(kind: AnomalyType, location: &'h str, witness: Vec<(&'h TimedOperation<'h>, String)>) -> Self {
-        Violation { kind, location, witness, notes: Vec::new() }
+        Violation { kind, location, witness, notes: Vec::new(), facts: AnomalyFacts::default() }
     }
 }
 
 /// Explains and draws a violation.
-pub(super) fn anomaly(Violation { kind, location, witness, notes }: Violation<'_>) -> Anomaly {
+pub(super) fn anomaly(Violation { kind, location, witness, notes, facts }: Violation<'_>) -> Anomaly {
     const MAX_LABEL_CHARACTERS: usize = 32;
-    let title = format!("{}, {location}", kind.title());
+    let anomaly = Anomaly::new(kind, AnomalyLocation::Other(location.to_string()));
     let bar = |(operation, what): &(&TimedOperation<'_>, String)| Bar {
         process: operation.pair.process,
         node: operation.node().unwrap_or_default().to_string(),
@@ -90,12 +91,11 @@ pub(super) fn anomaly(Violation { kind, location, witness, notes }: Violation<'_
     };
     let bars: Vec<Bar> = witness.iter().map(bar).collect();
     Anomaly {
-        kind: kind.into(),
-        drawing: Some(picture::draw(&title, &bars, &[])),
-        title,
+        drawing: Some(picture::draw(&anomaly.title, &bars, &[])),
         story: bars.into_iter().map(|bar| bar.tip).chain(notes.into_iter().map(String::from)).collect(),
-        operations: Vec::new(),
+        facts,
         indices: witness.iter().map(|(operation, _)| operation.index).collect(),
+        ..anomaly
     }
 }
 

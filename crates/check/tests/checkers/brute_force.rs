@@ -2,7 +2,7 @@
 //! verdict.
 
 use base::{Rng, Seed};
-use check::{AnomalyKind, LINEARIZABLE, Options, Verdict, check};
+use check::{AnomalyType, LINEARIZABLE, Options, Verdict, check};
 use history::{ErrorKind, Function, History, NIL, Operation, Outcome};
 use testkit::{Mix, Small, brute, every_history, random_history};
 
@@ -223,7 +223,7 @@ fn long_histories_with_failed_compare_and_sets_are_decided() {
         planted += 1;
         let report = verdict_of(&operations);
         assert_eq!(report.verdict, Verdict::Invalid, "round {round}");
-        assert_eq!(report.anomalies[0].kind, AnomalyKind::FalseRefusal);
+        assert_eq!(report.anomalies[0].kind, AnomalyType::FalseRefusal);
         assert!(report.anomalies[0].operations.len() <= 4, "{:#?}", report.anomalies[0]);
     }
     assert!(planted > 30, "{planted}");

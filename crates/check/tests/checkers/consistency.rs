@@ -3,7 +3,7 @@
 
 use base::{Rng, Seed};
 use check::certificate::{Certificate, Proof, ProofStatus, Subject, certify, verify};
-use check::{AnomalyKind, Options, Verdict, check};
+use check::{AnomalyType, Options, Verdict, check};
 use history::{Completion, Function, History, NIL, Operation, Outcome, Request};
 use testkit::brute_consistency::{self as brute, Sessions, random_sessions};
 
@@ -426,7 +426,7 @@ fn two_atomicity_is_what_brute_force_says() {
             valid += u32::from(compare(("2-atomicity", two_atomic), &operations));
             let model = find_model("2-atomicity");
             for anomaly in check(&History::from_operations(operations), model, &Options::default()).anomalies {
-                let stale = anomaly.kind == AnomalyKind::StaleRead;
+                let stale = anomaly.kind == AnomalyType::StaleRead;
                 assert!(!stale || mix.cas > 0.0 || closed(&anomaly.operations), "{}", show(&anomaly.operations));
             }
         }

@@ -16,7 +16,7 @@ fn check(object: &str, steps: &str) -> String {
     for found in &report.anomalies {
         // It is the last line that is no step, no heading and no whole sentence.
         let clause = found.story.iter().rfind(|line| !line.contains(" at `") && !line.ends_with(':'));
-        assert_eq!(scenario.conclusion(found), clause.filter(|line| !line.ends_with('.')).map(String::as_str));
+        assert_eq!(found.facts.conclusion.as_deref(), clause.filter(|line| !line.ends_with('.')).map(String::as_str));
     }
     let explained = report.anomalies.iter().map(|found| format!("\n{}\n{}", found.title, found.story.join("\n")));
     format!("{}{}", report.verdict, String::from_iter(explained))

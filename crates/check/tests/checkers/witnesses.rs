@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use check::AnomalyKind::{NoOrder, SplitBrain, StaleRead};
+use check::AnomalyType::{NoOrder, SplitBrain, StaleRead};
 use check::workload::{CheckRequest, Workload};
 use check::{Anomaly, Options, Report, Verdict};
 use history::event::{EventKind, Events, Notation, export};

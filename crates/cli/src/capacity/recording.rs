@@ -104,7 +104,7 @@ impl Replayer<'_> {
         let results = self.series.run(&plan, self.rounds)?;
         crate::run::show_node_exit(&results);
         self.rounds += 1;
-        self.folder.clone_from(&results.folder);
+        self.folder.clone_from(&results.info.folder);
         self.fastest.resize(self.visit.requests(), f64::INFINITY);
         Ok((0..visits.len()).map(|replay| self.first_failure(&results, replay)).collect())
     }
@@ -112,9 +112,9 @@ impl Replayer<'_> {
     fn first_failure(&mut self, results: &RunResults, replay: usize) -> Option<StepFailure> {
         for index in 0..self.visit.requests() {
             let name = self.visit.step_in_replay(replay, index);
-            let step = results.steps.iter().find(|step| step.name.ends_with(&name));
+            let step = results.breakdown.steps.iter().find(|step| step.name.ends_with(&name));
             let Some(step) = step.filter(|step| step.operations.ok > 0) else {
-                let message = results.error_messages.iter().find(|error| error.kind.contains(&name));
+                let message = results.breakdown.error_messages.iter().find(|error| error.kind.contains(&name));
                 let how =
                     if step.is_some() { "has failed" } else { "lacks a value that an earlier answer should have" };
                 return Some(StepFailure::new(index, message.map_or(format!("`{name}` {how}"), |it| it.kind.clone())));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use ::check::txn::level;
-use ::check::{Anomaly, AnomalyKind, Report, Verdict, picture};
+use ::check::{Anomaly, AnomalyType, Report, Verdict, picture};
 use base::io_error;
 use history::event::{EventPair, Events, Value};
 use history::import::Import;
@@ -430,7 +430,7 @@ impl FileVerdict {
 
     fn witness<'a>(&'a self, anomaly: &'a Anomaly) -> WitnessJson<'a> {
         WitnessJson {
-            kind: anomaly.anomaly_type().name(),
+            kind: anomaly.kind.name(),
             anomaly: &anomaly.title,
             story: &anomaly.story,
             operations: &anomaly.indices,
@@ -485,8 +485,9 @@ impl WitnessStep {
 
     /// `T0 in lines 1 and 3` for a transaction, as explanations name it; else `write in lines 1 and
     /// 3`.
-    fn describe_lines(&self, kind: AnomalyKind) -> String {
-        let what = if kind == AnomalyKind::Isolation { format!("T{}", self.operation) } else { self.function.clone() };
+    fn describe_lines(&self, kind: AnomalyType) -> String {
+        let what =
+            if kind == AnomalyType::IsolationAnomaly { format!("T{}", self.operation) } else { self.function.clone() };
         match self.lines[..] {
             [begin, end] if begin != end => format!("{what} in lines {begin} and {end}"),
             [begin, ..] => format!("{what} in line {begin}"),

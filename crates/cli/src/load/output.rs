@@ -30,7 +30,7 @@ pub fn summary(url: &str, config: &LoadConfig<'_>, outcome: &LoadOutcome, result
     let show = |latency: Option<Latency>| latency.map_or("-".to_string(), |latency| latency.to_string());
     let shown = percentiles(&report.latency).into_iter().map(|(name, latency)| format!("{name} {}", show(latency)));
     row("latency", shown.collect::<Vec<_>>().join("   "));
-    if results.answered_latency_us.is_some() {
+    if results.load.answered_latency_us.is_some() {
         let answered = percentiles(&report.latency.answered());
         let shown = answered.into_iter().map(|(name, latency)| format!("{name} {}", show(latency)));
         let share = report.latency.infinite() as f64 / report.latency.count() as f64;
@@ -53,7 +53,7 @@ pub fn summary(url: &str, config: &LoadConfig<'_>, outcome: &LoadOutcome, result
     if let Some(warning) = report.trust().warning() {
         row("untrusted", warning.to_string());
     }
-    if let Some(bottleneck) = &results.diagnosis.bottleneck {
+    if let Some(bottleneck) = &results.performance.diagnosis.bottleneck {
         row("bottleneck", bottleneck.sentences());
         bottleneck.figures.iter().for_each(|figure| row("", figure.clone()));
     }
@@ -71,7 +71,7 @@ pub fn summary(url: &str, config: &LoadConfig<'_>, outcome: &LoadOutcome, result
         };
         row(standing, format!("{name} {target}: {measured}{reason}"));
     }
-    for times in &results.tables {
+    for times in &results.extras.tables {
         let rows = times.rows.iter().map(|(name, numbers)| [vec![name.clone()], times.cells(numbers)].concat());
         text += &table(&times.headings(), rows.collect());
     }
@@ -151,10 +151,10 @@ pub fn json(
         "errors": outcome.unanswered().map(|(kind, count)| (kind.to_string(), count)).collect::<std::collections::BTreeMap<_, _>>(),
         "bytes": outcome.bytes,
         "untrusted": report.trust().warning(),
-        "best_case": results.best_case,
-        "bottleneck": results.diagnosis.bottleneck,
-        "incidents": results.incidents,
-        "tables": results.tables,
+        "best_case": results.load.best_case,
+        "bottleneck": results.performance.diagnosis.bottleneck,
+        "incidents": results.breakdown.incidents,
+        "tables": results.extras.tables,
         "reasons": results.reasons,
         "notes": results.notes,
         "objectives": evaluated.collect::<Vec<_>>(),

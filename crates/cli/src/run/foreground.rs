@@ -95,10 +95,10 @@ impl ForegroundCommand {
 
     /// Prints the output of a command that has run in virtual time, where it has no terminal.
     pub fn show_log(&self, results: &report::RunResults) {
-        if results.testbed != virtual_backend::NAME {
+        if results.info.testbed != virtual_backend::NAME {
             return;
         }
-        let log = fs::read_to_string(Path::new(&results.folder).join(format!("tests/{}.log", self.test_name)));
+        let log = fs::read_to_string(Path::new(&results.info.folder).join(format!("tests/{}.log", self.test_name)));
         let log = log.unwrap_or_default();
         let (_heading, output) = log.split_once('\n').unwrap_or_default();
         if self.is_stdout_taken { eprint!("{output}") } else { print!("{output}") }

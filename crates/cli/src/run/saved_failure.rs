@@ -19,10 +19,10 @@ const VARIATIONS_FOLDER: &str = "variations";
 impl Series<'_> {
     /// Whether a saved failure has passed in a run that is not the saved one.
     pub(super) fn may_have_moved(&self, found_with: &RunVersions, results: &RunResults) -> bool {
-        let has_passed = results.exit_code == 0 && results.testbed == virtual_backend::NAME && !self.stop.is_set();
+        let has_passed = results.exit_code == 0 && results.info.testbed == virtual_backend::NAME && !self.stop.is_set();
         // `assize replay --cause` asks how this very run goes on.
         let is_fork = self.set.iter().any(|(key, _)| key == "virtual.fork_at");
-        let run = Folder::open(Path::new(&results.folder));
+        let run = Folder::open(Path::new(&results.info.folder));
         has_passed && !is_fork && run.is_ok_and(|run| versions::has_other_digest(found_with, &run))
     }
 
@@ -99,7 +99,7 @@ impl Series<'_> {
 
     /// For a run whose variations are not tried.
     pub(super) fn explain_saved_failure(&self, found_with: &RunVersions, results: &RunResults) {
-        if results.exit_code == 1 || results.testbed != virtual_backend::NAME || self.options.json {
+        if results.exit_code == 1 || results.info.testbed != virtual_backend::NAME || self.options.json {
             return;
         }
         let advice = format!(
@@ -110,7 +110,7 @@ impl Series<'_> {
         if !self.options.quiet {
             return println!("\n{advice}");
         }
-        if let Ok(run) = Folder::open(Path::new(&results.folder)) {
+        if let Ok(run) = Folder::open(Path::new(&results.info.folder)) {
             versions::changes_since(found_with, &run).iter().for_each(|change| eprintln!("note: {change}"));
         }
         eprintln!("note: {advice}");

@@ -4,10 +4,11 @@
 use std::time::Duration;
 
 use base::{NodeId, ProcessId, Rng, Seed, Time};
+use check::{AnomalyLocation, AnomalyType};
 use history::{Completion, ErrorKind, Function, NIL, Operation, Phase, Request};
 use measure::recovery::FaultSpan;
 use measure::{Histogram, LoopMode, Measurement, Objective, ObjectiveInputs, Span, Trust};
-use report::{Anomaly, Check, Command, Fact, Fault, Leader, Problem, RunResults, Severity, Verdict};
+use report::{Anomaly, Check, Command, Fact, Fault, Finding, FindingKind, Leader, RunResults, Severity, Verdict};
 
 /// All samples by name.
 pub fn all() -> Vec<(&'static str, RunResults)> {
@@ -48,23 +49,9 @@ pub fn red() -> RunResults {
     let outages = [(6.0, 13.2), (25.0, 26.1), (38.5, 40.0)];
     let stale = (Verdict::Invalid, "2 of 100 keys are broken");
     let mut results = run("raft-kv-stale-read", 7, faults, &outages, &Trust::Trusted, stale);
-    results.anomalies = anomalies();
-    results.problems = vec![
-        Problem {
-            id: "linearizable-key-17".into(),
-            severity: Severity::Critical,
-            title: results.anomalies[0].title.clone(),
-            evidence: vec!["3 operations contradict each other; see the counterexample".into()],
-            repeat: "assize check runs/0007 --model linearizable".into(),
-        },
-        Problem {
-            id: "slow-recovery".into(),
-            severity: Severity::Major,
-            title: "recovery from fault #1 took 7.20 s".into(),
-            evidence: vec!["goodput below 90 % from 6.0 s to 13.2 s".into(), "wanted: at most 5.00 s".into()],
-            repeat: "assize run plans/raft-kv-stale-read.toml --seed 7".into(),
-        },
-    ];
+    let mut slow = Finding::new(FindingKind::SlowRecovery).with("id", 3).with("fault", "pause").with("nodes", "n2");
+    slow.severity = Severity::Major;
+    results.findings = vec![anomaly(), slow.with_evidence(["watched from 25.0 s to the end of the load"])];
     results.conclude();
     results
 }
@@ -89,35 +76,37 @@ pub fn unknown() -> RunResults {
 pub fn hostile() -> RunResults {
     let evil = "</script><script>alert('x')</script>\"'&<b>\u{1b}[31m\u{0}\u{202e}]]>--><!--";
     let mut results = red();
-    let texts = [&mut results.name, &mut results.run, &mut results.plan, &mut results.system, &mut results.started];
+    let texts = [
+        &mut results.info.name,
+        &mut results.info.run,
+        &mut results.reproduction.plan,
+        &mut results.info.system,
+        &mut results.info.started,
+    ];
     texts.into_iter().for_each(|text| *text = evil.into());
-    results.untrusted_because = evil.into();
+    results.trust.untrusted_because = evil.into();
     results.reasons = vec![evil.into(), "a".repeat(300)];
-    results.nodes = vec![evil.into()];
+    results.info.nodes = vec![evil.into()];
     results.notes = vec![evil.into()];
-    results.errors[0].kind = evil.into();
-    results.functions[0].name = evil.into();
-    results.faults[0].kind = evil.into();
-    results.faults[0].target = evil.into();
-    results.faults[0].nodes = vec![evil.into()];
-    results.faults[0].evidence = vec![evil.into()];
-    results.problems[0] = Problem {
-        id: evil.into(),
-        title: evil.into(),
-        evidence: vec![evil.into()],
-        repeat: evil.into(),
-        severity: Severity::Critical,
-    };
-    results.anomalies[0] =
+    results.breakdown.errors[0].kind = evil.into();
+    results.breakdown.functions[0].name = evil.into();
+    results.scope.faults[0].kind = evil.into();
+    results.scope.faults[0].target = evil.into();
+    results.scope.faults[0].nodes = vec![evil.into()];
+    results.scope.faults[0].evidence = vec![evil.into()];
+    let counterexample =
         Anomaly { model: evil.into(), title: evil.into(), story: vec![evil.into()], svg: format!("<svg>{evil}</svg>") };
+    results.findings[0] = Finding::from_anomaly(AnomalyType::SplitBrain, evil, &AnomalyLocation::Key(evil.into()))
+        .with_counterexample(counterexample);
+    results.findings[1].evidence = vec![evil.into()];
     results.checks[0].model = evil.into();
     results.checks[0].reason = evil.into();
     results.objectives[0].name = evil.into();
     results.objectives[0].reason = evil.into();
-    results.leaders[0].node = evil.into();
-    results.repeat = vec![Command::new(evil, evil)];
-    results.versions = vec![Fact::new(evil, evil)];
-    results.machine = vec![Fact::new(evil, evil)];
+    results.performance.leaders[0].node = evil.into();
+    results.reproduction.repeat = vec![Command::new(evil, evil)];
+    results.reproduction.versions = vec![Fact::new(evil, evil)];
+    results.reproduction.machine = vec![Fact::new(evil, evil)];
     results
 }
 
@@ -134,7 +123,7 @@ fn run(
         faults.iter().map(|f| FaultSpan { id: f.id, start: at(f.start), end: at(f.end) }).collect();
     let measurement = Measurement::new(|| operations.iter().copied(), LOAD, &fault_spans, LoopMode::Open);
     let mut results = about(name, seed);
-    results.faults = faults;
+    results.scope.faults = faults;
     results.measured(&measurement, &lateness(trust), trust);
     let models = [("linearizable".into(), [Some(true), None, Some(false)][verdict as usize])];
     let figures = ObjectiveInputs { measured: &measurement, trust, lost_writes: Some(0), models: &models };
@@ -221,33 +210,33 @@ fn fault(id: u32, kind: &str, target: &str, nodes: &[&str], (start, end): (f64, 
 fn about(name: &str, seed: u64) -> RunResults {
     let leader = |at, node: &str, term| Leader { at, node: node.into(), term };
     let mut results = RunResults::new(name, seed);
-    results.run = format!("000{seed}");
-    results.folder = format!("runs/000{seed}");
-    results.system = "raft-kv, 5 nodes".into();
-    results.testbed = "loopback".into();
-    results.nodes = (1..=5).map(|i| format!("n{i}")).collect();
-    results.started = "2026-03-14T15:09:26Z".into();
-    results.seconds = 51.2;
-    results.elections = 3;
-    results.leaders = vec![leader(0.4, "n1", 1), leader(6.3, "n3", 2), leader(21.1, "n2", 3)];
-    results.repeat = vec![
+    results.info.run = format!("000{seed}");
+    results.info.folder = format!("runs/000{seed}");
+    results.info.system = "raft-kv, 5 nodes".into();
+    results.info.testbed = "loopback".into();
+    results.info.nodes = (1..=5).map(|i| format!("n{i}")).collect();
+    results.info.started = "2026-03-14T15:09:26Z".into();
+    results.info.seconds = 51.2;
+    results.load.elections = 3;
+    results.performance.leaders = vec![leader(0.4, "n1", 1), leader(6.3, "n3", 2), leader(21.1, "n2", 3)];
+    results.reproduction.repeat = vec![
         Command::new("repeat the schedule", format!("assize run plans/{name}.toml --seed {seed}")),
         Command::new("check again", format!("assize check runs/000{seed}")),
     ];
-    results.versions = vec![Fact::new("assize", "0.1.0"), Fact::new("raft-kv", "0.1.0")];
-    results.machine = vec![
+    results.reproduction.versions = vec![Fact::new("assize", "0.1.0"), Fact::new("raft-kv", "0.1.0")];
+    results.reproduction.machine = vec![
         Fact::new("processor", "2 × AMD EPYC 7763"),
         Fact::new("memory", "8 GiB"),
         Fact::new("kernel", "Linux 6.12.30"),
     ];
-    results.plan = format!(
+    results.reproduction.plan = format!(
         "# {name}: five nodes, every kind of fault\nseed = {seed}\n\n[system]\nkind = \"raft-kv\"\nnodes = 5\n"
     );
     results
 }
 
 /// A stale read among three operations, as the checker would report it.
-fn anomalies() -> Vec<Anomaly> {
+fn anomaly() -> Finding {
     let operation = |process, request, (sent, done): (f64, f64), result| Operation {
         node: NodeId(process as u16 % 5),
         ..Operation::new(process, request, (at(sent), at(done)), Completion::ok(result))
@@ -257,16 +246,17 @@ fn anomalies() -> Vec<Anomaly> {
         operation(3, Request::write(17, 8812), (9.104, 9.106), NIL),
         operation(1, Request::read(17), (9.240, 9.241), 8790),
     ];
-    let title = "two values at once of key 17";
+    let title = "two values at once, key 17";
     let story = [
         "p2 wrote 8790 (9.061 s to 9.064 s) had ended before p3 wrote 8812 (9.104 s to 9.106 s) began: 8790 came before 8812.",
         "But p1 read 8790 at 9.240 s, and by then, at 9.106 s, p3 had its write of 8812 acknowledged: 8812 came before 8790.",
         "Each value was written once, so 8790 cannot be both before and after 8812.",
     ];
-    vec![Anomaly {
+    let kind = AnomalyType::SplitBrain;
+    Finding::from_anomaly(kind, kind.title(), &AnomalyLocation::Key("17".into())).with_counterexample(Anomaly {
         model: "linearizable".into(),
         title: title.into(),
         story: story.map(String::from).to_vec(),
         svg: check::picture::svg(title, &operations),
-    }]
+    })
 }

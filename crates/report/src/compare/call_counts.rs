@@ -16,7 +16,7 @@ pub(super) struct CountChange<'a> {
 }
 
 pub(super) fn changes<'a>(before: &'a [RunResults], after: &'a [RunResults]) -> Vec<CountChange<'a>> {
-    let requests = |runs: &'a [RunResults]| runs.iter().flat_map(|run| &run.diagnosis.requests);
+    let requests = |runs: &'a [RunResults]| runs.iter().flat_map(|run| &run.performance.diagnosis.requests);
     let median = |runs, name: &str| {
         let mut counted = Vec::from_iter(requests(runs).filter(|it| it.request == name && it.calls.is_some()));
         counted.sort_by_key(|request| request.range());
@@ -29,7 +29,7 @@ pub(super) fn changes<'a>(before: &'a [RunResults], after: &'a [RunResults]) -> 
 
 /// Whether every kind of request has at most `tolerated` times its earlier calls, and the reason.
 pub(super) fn check(before: &[RunResults], after: &[RunResults], tolerated: f64) -> (ObjectiveStatus, String) {
-    if [before, after].iter().any(|runs| runs.iter().all(|run| run.diagnosis.requests.is_empty())) {
+    if [before, after].iter().any(|runs| runs.iter().all(|run| run.performance.diagnosis.requests.is_empty())) {
         return (ObjectiveStatus::Unknown, RequestCalls::UNSEEN.into());
     }
     let changes = changes(before, after);

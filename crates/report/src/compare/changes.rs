@@ -85,12 +85,12 @@ impl ComparedRuns<'_> {
         if !self.gate_names_counts {
             lines.extend(counts.iter().map(|change| change.describe()));
         }
-        if self.before.iter().chain(self.after).any(|run| run.diagnosis.calls.is_empty()) {
+        if self.before.iter().chain(self.after).any(|run| run.performance.diagnosis.calls.is_empty()) {
             return lines;
         }
         let counted = BTreeSet::from_iter(counts.iter().flat_map(|change| change.differences()).map(|(name, _)| name));
         let mut seen = BTreeSet::new();
-        let calls = self.after.iter().chain(self.before).flat_map(|run| inner_calls(&run.diagnosis));
+        let calls = self.after.iter().chain(self.before).flat_map(|run| inner_calls(&run.performance.diagnosis));
         let calls = calls.filter(|call| call.is_decoded && call.count >= MIN_CALLS && seen.insert(key(call)));
         let changes = calls.flat_map(|call| {
             let frequency = if counted.contains(&*call.name) { None } else { self.frequency(call) };
@@ -101,10 +101,12 @@ impl ComparedRuns<'_> {
     }
 
     fn nodes(&self) -> Vec<String> {
-        let nodes = self.after.first().map_or(&[][..], |run| &run.diagnosis.nodes);
+        let nodes = self.after.first().map_or(&[][..], |run| &run.performance.diagnosis.nodes);
         let total: f64 = nodes.iter().map(|node| node.cpu_per_request).sum();
         let describe = |name: &String| {
-            let cpu = |run: &RunResults| Some(run.diagnosis.nodes.iter().find(|it| it.node == *name)?.cpu_per_request);
+            let cpu = |run: &RunResults| {
+                Some(run.performance.diagnosis.nodes.iter().find(|it| it.node == *name)?.cpu_per_request)
+            };
             let [before, after] = self.change(cpu).filter(|[a, b]| (a - b).abs() >= MIN_SHARE * total)?;
             let direction = if after > before { "more" } else { "less" };
             let [before, after] = [before, after].map(show::seconds);
@@ -129,7 +131,7 @@ impl ComparedRuns<'_> {
 
     fn time(&self, call: &CallLoad) -> Option<String> {
         let time_of = |call: &CallLoad| call.per_request * call.heavy_seconds.unwrap_or(0.0);
-        let total: f64 = inner_calls(&self.after.first()?.diagnosis).map(time_of).sum();
+        let total: f64 = inner_calls(&self.after.first()?.performance.diagnosis).map(time_of).sum();
         let [before, after] = self.change(|run| find(run, call)?.heavy_seconds)?;
         if !self.has_times || call.per_request * (after - before).abs() < MIN_SHARE * total {
             return None;
@@ -159,7 +161,7 @@ fn key(call: &CallLoad) -> [&str; 3] {
 }
 
 fn find<'r>(run: &'r RunResults, call: &CallLoad) -> Option<&'r CallLoad> {
-    run.diagnosis.calls.iter().find(|other| key(other) == key(call))
+    run.performance.diagnosis.calls.iter().find(|other| key(other) == key(call))
 }
 
 fn label(call: &CallLoad) -> String {
@@ -180,13 +182,13 @@ mod tests {
             let mut node = NodeLoad::default();
             node.node = "db".into();
             node.cpu_per_request = noise * cpu_millis / 1e3;
-            results.diagnosis.nodes.push(node);
+            results.performance.diagnosis.nodes.push(node);
             for (name, per_request, millis) in calls {
                 let call = serde_json::json!({
                     "from": "app", "to": "db", "name": name, "is_decoded": true, "count": 100,
                     "per_request": noise * per_request, "heavy_seconds": noise * millis / 1e3,
                 });
-                results.diagnosis.calls.push(serde_json::from_value(call).unwrap());
+                results.performance.diagnosis.calls.push(serde_json::from_value(call).unwrap());
             }
             results
         };

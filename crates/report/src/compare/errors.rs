@@ -31,8 +31,8 @@ impl ErrorCounts {
     fn from_runs<'a>(runs: impl IntoIterator<Item = &'a RunResults>) -> ErrorCounts {
         let mut counts = ErrorCounts { errors: 0.0, operations: 0.0 };
         for run in runs {
-            counts.errors += run.operations.unanswered() as f64;
-            counts.operations += run.operations.total() as f64;
+            counts.errors += run.load.operations.unanswered() as f64;
+            counts.operations += run.load.operations.total() as f64;
         }
         counts
     }
@@ -114,13 +114,15 @@ mod tests {
     /// Six runs of 100 requests that take about this long, with these numbers of errors.
     fn row(name: &str, micros: f64, errors: [u64; 6]) -> (String, Vec<RunResults>) {
         let run = |(nth, info): (usize, u64)| {
-            let mut results = RunResults { verdict: Verdict::Valid, trusted: true, ..RunResults::default() };
+            let mut results = RunResults { verdict: Verdict::Valid, ..RunResults::default() };
+            results.trust.trusted = true;
             let latency = Some(Micros::Finite(micros + nth as f64));
             let answered = LatencyUs { p50: latency, p99: latency, ..LatencyUs::default() };
-            results.operations = Operations { ok: 100 - info, fail: 0, info, answered: 100 - info };
-            results.rate.achieved = results.operations.ok as f64;
-            results.latency_us = LatencyUs { p99: if info > 1 { Some(Micros::Never) } else { latency }, ..answered };
-            results.answered_latency_us = (info > 0).then_some(answered);
+            results.load.operations = Operations { ok: 100 - info, fail: 0, info, answered: 100 - info };
+            results.load.rate.achieved = results.load.operations.ok as f64;
+            results.load.latency_us =
+                LatencyUs { p99: if info > 1 { Some(Micros::Never) } else { latency }, ..answered };
+            results.load.answered_latency_us = (info > 0).then_some(answered);
             results
         };
         (name.to_string(), errors.into_iter().enumerate().map(run).collect())

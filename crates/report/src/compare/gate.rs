@@ -192,9 +192,10 @@ mod tests {
     /// with as much noise.
     fn table(ratio: f64, noise: f64) -> CompareTable {
         let run = |rate: f64| {
-            let mut results =
-                RunResults { trusted: true, rate: Rate { asked: rate, achieved: rate }, ..RunResults::default() };
-            results.latency_us.p99 = Some(Micros::Finite(rate));
+            let mut results = RunResults::default();
+            results.trust.trusted = true;
+            results.load.rate = Rate { asked: rate, achieved: rate };
+            results.load.latency_us.p99 = Some(Micros::Finite(rate));
             results
         };
         let wave = |nth: usize| 1.0 + noise * [-1.0, -0.5, 0.0, 0.2, 0.6, 1.0][nth * 5 % 6];
@@ -226,9 +227,10 @@ mod tests {
     fn a_late_generator_excuses_only_what_it_can_have_caused() {
         let standing = |late_runs: usize, least: f64| {
             let run = |nth: usize, p99: f64, is_late: bool| {
-                let mut results = RunResults { trusted: !is_late, ..RunResults::default() };
-                results.latency_us.p99 = Some(Micros::Finite(p99 + nth as f64 / 10.0));
-                results.best_case.get_or_insert_default().latency_us.p99 = Some(Micros::Finite(least));
+                let mut results = RunResults::default();
+                results.trust.trusted = !is_late;
+                results.load.latency_us.p99 = Some(Micros::Finite(p99 + nth as f64 / 10.0));
+                results.load.best_case.get_or_insert_default().latency_us.p99 = Some(Micros::Finite(least));
                 results
             };
             let old = ("old".to_string(), (0..12).map(|nth| run(nth, 100.0, false)).collect());

@@ -112,7 +112,8 @@ mod tests {
 
     #[test]
     fn text_from_outside_stays_text() {
-        let run = RunResults { rate: Rate { asked: 1.0, achieved: 1.0 }, ..RunResults::default() };
+        let mut run = RunResults::default();
+        run.load.rate = Rate { asked: 1.0, achieved: 1.0 };
         let rows = [("<b>old", vec![run.clone()]), ("new", vec![run])].map(|(name, runs)| (name.to_string(), runs));
         let page = CompareTable::from_results("<i>x", CompareMethod::InTurn, &rows).page();
         assert!(!page.contains("<b>old") && !page.contains("<i>x"), "{page}");

@@ -100,14 +100,16 @@ impl CompareTable {
         let all_runs = || rows.iter().flat_map(|(_, runs)| runs);
         let is_measured = |spec: &&MetricSpec| all_runs().any(|run| (spec.value)(run).is_some());
         let mut specs: Vec<&MetricSpec> = METRICS.iter().filter(is_measured).collect();
-        if all_runs().any(|run| run.latency_us.p99 == Some(Micros::Never) && run.answered_latency_us.is_some()) {
+        if all_runs()
+            .any(|run| run.load.latency_us.p99 == Some(Micros::Never) && run.load.answered_latency_us.is_some())
+        {
             specs.push(&ANSWERED_P99);
         }
         // Its times only repeat the plan's settings.
-        if all_runs().any(|run| run.testbed == "virtual") {
+        if all_runs().any(|run| run.info.testbed == "virtual") {
             specs.clear();
         }
-        let has_errors = all_runs().any(|run| run.operations.unanswered() > 0);
+        let has_errors = all_runs().any(|run| run.load.operations.unanswered() > 0);
         let row = |(nth, (name, runs)): (usize, &(String, Vec<RunResults>))| {
             let first = rows.first().filter(|_| nth > 0).map(|(_, runs)| runs.as_slice());
             let mut figures = Vec::from_iter(specs.iter().map(|spec| CompareMetric::new(spec, method, first, runs)));
@@ -190,10 +192,10 @@ mod tests {
 
     fn row(name: &str, rates: &[f64]) -> (String, Vec<RunResults>) {
         let run = |&rate: &f64| {
-            let mut results = RunResults { verdict: Verdict::Valid, name: name.into(), ..RunResults::default() };
-            results.trusted = true;
-            results.rate = Rate { asked: rate, achieved: rate };
-            results.latency_us.p99 = Some(if rate > 5.0 { Micros::Finite(1e6 / rate) } else { Micros::Never });
+            let mut results = RunResults { verdict: Verdict::Valid, ..RunResults::new(name, 0) };
+            results.trust.trusted = true;
+            results.load.rate = Rate { asked: rate, achieved: rate };
+            results.load.latency_us.p99 = Some(if rate > 5.0 { Micros::Finite(1e6 / rate) } else { Micros::Never });
             results
         };
         (name.to_string(), rates.iter().map(run).collect())

@@ -96,8 +96,8 @@ impl CompareRow {
 impl RunResults {
     /// The run in one line: `valid, 5 120/s, p50 10.4 ms, p99 31.5 ms`.
     pub fn summary_line(&self) -> String {
-        let untrusted = if self.trusted { "" } else { " (untrusted)" };
-        format!("{}, {}, {}{untrusted}", self.verdict.name(), show::rate(self.rate.achieved), self.latency_line())
+        let untrusted = if self.trust.trusted { "" } else { " (untrusted)" };
+        format!("{}, {}, {}{untrusted}", self.verdict.name(), show::rate(self.load.rate.achieved), self.latency_line())
     }
 }
 
@@ -189,8 +189,9 @@ mod tests {
 
     fn row(name: &str, rates: [f64; 6]) -> (String, Vec<RunResults>) {
         let run = |rate| {
-            let mut results = RunResults { verdict: Verdict::Valid, trusted: true, ..RunResults::default() };
-            results.rate = Rate { asked: rate, achieved: rate };
+            let mut results = RunResults { verdict: Verdict::Valid, ..RunResults::default() };
+            results.trust.trusted = true;
+            results.load.rate = Rate { asked: rate, achieved: rate };
             results
         };
         (name.to_string(), rates.map(run).to_vec())
@@ -204,7 +205,7 @@ mod tests {
             row("5", [30.0, 32.0, 28.0, 31.0, 29.0, 30.0]),
         ];
         rows[2].1[3].verdict = Verdict::Invalid;
-        rows[2].1[3].folder = "runs/x".into();
+        rows[2].1[3].info.folder = "runs/x".into();
         expect![[r#"
 
             system.nodes  valid  ok rate
@@ -229,10 +230,11 @@ mod tests {
         let legend = |state, seconds| {
             let mut rows = [row("a", [100.0; 6]), row("b", [100.0; 6])];
             for run in rows.iter_mut().flat_map(|(_, runs)| runs) {
-                run.faults.resize_with(1, Default::default);
-                run.faults[0].recovery = Some(Recovery { state: Recovered, seconds: Some(1.0), ..Recovery::default() });
+                run.scope.faults.resize_with(1, Default::default);
+                run.scope.faults[0].recovery =
+                    Some(Recovery { state: Recovered, seconds: Some(1.0), ..Recovery::default() });
             }
-            rows[1].1[2].faults[0].recovery = Some(Recovery { state, seconds, ..Recovery::default() });
+            rows[1].1[2].scope.faults[0].recovery = Some(Recovery { state, seconds, ..Recovery::default() });
             CompareTable::from_results("plan", CompareMethod::InTurn, &rows).legend().join("\n")
         };
         assert!(legend(CutShort, None).contains("- under recovery"));

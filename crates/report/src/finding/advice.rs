@@ -30,14 +30,14 @@ impl RunResults {
         if self.exit_code == 0 {
             return Vec::new();
         }
-        let mut explained = Vec::from_iter(self.problem_findings().iter().map(|finding| finding.kind));
-        if !self.anomalies.is_empty() {
+        let mut explained = Vec::from_iter(self.problem_findings().map(|finding| finding.kind));
+        if self.has_anomalies() {
             explained.push(FindingKind::ModelViolated);
         }
         let mut reasons = Vec::new();
         for finding in self.all_findings() {
             let is_consequence = match finding.kind.category() {
-                FindingCategory::Undecided => self.cut_short && finding.kind != FindingKind::CutShort,
+                FindingCategory::Undecided => self.scope.cut_short && finding.kind != FindingKind::CutShort,
                 _ => finding.misses_lost_writes(),
             };
             if !is_consequence && !explained.contains(&finding.kind) {

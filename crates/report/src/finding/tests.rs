@@ -1,8 +1,8 @@
 use std::collections::BTreeSet;
 
 use super::*;
+use crate::RunResults;
 use crate::signature::group_by_kind;
-use crate::{Anomaly, AnomalyType, RunResults};
 
 const HOSTILE_NAMES: [&str; 8] = [
     "lost",
@@ -19,7 +19,6 @@ const HOSTILE_NAMES: [&str; 8] = [
 fn results_with(mut findings: Vec<Finding>) -> RunResults {
     let mut results = RunResults::new("plan", 1);
     results.checks.push(Check::from_findings("check", &mut findings));
-    results.problems = findings.iter().filter(|it| it.is_problem()).map(Finding::to_problem).collect();
     results.findings = findings;
     results.conclude();
     RunResults::from_json(&results.to_json()).unwrap()
@@ -35,7 +34,7 @@ fn names_are_unique_and_templates_use_declared_fields() {
             assert!(template.contains('=') || finding.fill(&[template]).is_some(), "{template}");
         }
     }
-    // The released `Anomaly` carries its type as the title.
+    // Old run folders have only the title of an anomaly, from which its type is recovered.
     let titles = BTreeSet::from_iter(AnomalyType::ALL.iter().map(|it| it.title()));
     assert_eq!(titles.len(), AnomalyType::ALL.len());
     assert!(titles.iter().all(|title| !title.contains(',')));
@@ -44,8 +43,7 @@ fn names_are_unique_and_templates_use_declared_fields() {
 #[test]
 fn names_change_no_group() {
     for name in HOSTILE_NAMES {
-        let anomaly = Anomaly { title: format!("stale read, key {name}"), ..Anomaly::default() };
-        let stale = Finding::from_anomaly(AnomalyType::StaleRead, &anomaly);
+        let stale = Finding::from_anomaly(AnomalyType::StaleRead, "stale read", &AnomalyLocation::Key(name.into()));
         assert_eq!(stale.field("key"), Some(name));
         let lost = Finding::new(FindingKind::LostWrites).with("count", 2);
         let test = Finding::new(FindingKind::FailedTest).with("command", "api").with("test", name);
@@ -67,10 +65,35 @@ fn names_change_no_group() {
 }
 
 #[test]
+fn a_location_that_only_sounds_like_a_key_is_none() {
+    let location = AnomalyLocation::Other("key rotation.txt".into());
+    let finding = Finding::from_anomaly(AnomalyType::LostFile, AnomalyType::LostFile.title(), &location);
+    assert_eq!((finding.field("key"), finding.field("location")), (None, Some("key rotation.txt")));
+}
+
+#[test]
+fn anomalies_with_one_title_keep_their_own_pictures() {
+    let anomaly = |svg: &str| {
+        let (model, title) = ("check".into(), "G1c".into());
+        Finding::from_anomaly(AnomalyType::IsolationAnomaly, "G1c", &AnomalyLocation::WholeHistory)
+            .with_counterexample(Anomaly { model, title, story: vec!["a cycle".into()], svg: svg.into() })
+    };
+    let results = results_with(vec![Finding::new(FindingKind::LostWrites), anomaly("first"), anomaly("second")]);
+    let mut stored = serde_json::to_value(&results).unwrap();
+    assert_eq!([&stored["problems"][1]["id"], &stored["problems"][2]["id"]], ["g1c", "g1c-2"]);
+    // Earlier versions stored only the text.
+    stored["findings"] = serde_json::json!([]);
+    for results in [results, serde_json::from_value(stored).unwrap()] {
+        let pictures = results.problem_findings().map(|it| Some(it.counterexample.as_ref()?.svg.as_str()));
+        assert_eq!(Vec::from_iter(pictures), [None, Some("first"), Some("second")]);
+    }
+}
+
+#[test]
 fn whatever_keeps_a_run_from_passing_is_a_finding() {
     let mut results = RunResults::new("plan", 1);
     results.checks.push(Check { model: "own".into(), ..Check::default() });
-    results.faults.push(crate::Fault::default());
+    results.scope.faults.push(crate::Fault::default());
     results.objectives.push(crate::Objective::default());
     results.conclude();
     let kinds = Vec::from_iter(results.findings.iter().map(|finding| finding.kind.name()));

@@ -4,44 +4,48 @@ use draw::{Axis, Markup, html, markup};
 
 use super::time_series::{between, time_axis};
 use super::{capitalize, no_break};
-use crate::results::{Fault, Leader, Recovery, RecoveryState, RunResults, Window};
+use crate::results::{Fault, Leader, LoadSummary, Recovery, RecoveryState, RunResults, Window};
 use crate::show;
 
 pub(super) fn availability(results: &RunResults) -> Markup {
-    if results.series.windows.is_empty() && results.faults.is_empty() {
+    if results.performance.series.windows.is_empty() && results.scope.faults.is_empty() {
         return Markup::default();
     }
-    let lanes = (!results.series.windows.is_empty()).then(|| lanes(results));
-    let faults = match results.faults.is_empty() {
+    let lanes = (!results.performance.series.windows.is_empty()).then(|| lanes(results));
+    let faults = match results.scope.faults.is_empty() {
         true => html::paragraph("muted", "No fault was injected."),
-        false => html::list("faults", results.faults.iter().map(fault).collect()),
+        false => html::list("faults", results.scope.faults.iter().map(fault).collect()),
     };
-    html::section("faults", "Availability and recovery", markup!("{}{}{}", summary(results), lanes, faults))
+    html::section("faults", "Availability and recovery", markup!("{}{}{}", summary(&results.load), lanes, faults))
 }
 
 /// Without faults and elections, it would only repeat the header.
 pub(super) fn if_disturbed(results: &RunResults) -> Markup {
-    if results.faults.is_empty() && results.elections == 0 { Markup::default() } else { availability(results) }
+    if results.scope.faults.is_empty() && results.load.elections == 0 {
+        Markup::default()
+    } else {
+        availability(results)
+    }
 }
 
-fn summary(results: &RunResults) -> Option<Markup> {
-    let gap = results.longest_gap.map_or(markup!("There was no gap without an <i>ok</i>."), |gap| {
+fn summary(load: &LoadSummary) -> Option<Markup> {
+    let gap = load.longest_gap.map_or(markup!("There was no gap without an <i>ok</i>."), |gap| {
         let (length, start) = (no_break(&show::seconds(gap.seconds)), no_break(&show::instant(gap.start_seconds)));
         let what = markup!("The longest time without an <i>ok</i> while operations were due");
         markup!("{} was <b>{}</b>, from {}.", what, length, start)
     });
-    let answered = show::percent(Some(results.availability?));
+    let answered = show::percent(Some(load.availability?));
     Some(markup!("<p><b>{}</b> of the operations got an answer. {}</p>\n", answered, gap))
 }
 
 fn lanes(results: &RunResults) -> Markup {
     let time = time_axis(results);
     let lane = |name: &str, content: Markup| markup!("<div class=\"lane\"><span>{}</span>{}</div>\n", name, content);
-    let mut lanes = lane("answered", answered(&time, &results.series.windows));
-    if !results.leaders.is_empty() {
-        lanes += lane("leader", leaders(&time, &results.leaders));
+    let mut lanes = lane("answered", answered(&time, &results.performance.series.windows));
+    if !results.performance.leaders.is_empty() {
+        lanes += lane("leader", leaders(&time, &results.performance.leaders));
     }
-    for fault in &results.faults {
+    for fault in &results.scope.faults {
         lanes += lane(&format!("#{}", fault.id), fault_bar(&time, fault));
     }
     markup!("<figure class=\"chart\"><div class=\"plot lanes timed\">{}{}</div></figure>\n", lanes, time.to_html())

@@ -11,7 +11,7 @@ use crate::{FaultPhase, RunResults, show};
 const MAX_OPEN_CALLS: usize = 12;
 
 pub(super) fn bottleneck(results: &RunResults) -> Markup {
-    let Some(bottleneck) = &results.diagnosis.bottleneck else { return Markup::default() };
+    let Some(bottleneck) = &results.performance.diagnosis.bottleneck else { return Markup::default() };
     let figures = bottleneck.figures.iter().map(|figure| markup!("<li>{}</li>", html::prose(figure)));
     let profiler =
         |command: &String| html::paragraph("what", "Profile it during a run") + html::code("command", command);
@@ -24,7 +24,7 @@ pub(super) fn bottleneck(results: &RunResults) -> Markup {
 }
 
 pub(super) fn calls(results: &RunResults) -> Markup {
-    let diagnosis = &results.diagnosis;
+    let diagnosis = &results.performance.diagnosis;
     let calls = Vec::from_iter(inner_calls(diagnosis));
     if calls.is_empty() {
         return Markup::default();
@@ -61,11 +61,11 @@ fn request(request: &RequestCalls) -> Markup {
 }
 
 pub(super) fn nodes(results: &RunResults) -> Markup {
-    if results.diagnosis.nodes.is_empty() {
+    if results.performance.diagnosis.nodes.is_empty() {
         return Markup::default();
     }
     let about = "At heavy load. 100 % is one processor. The last columns are mean numbers of threads, and of requests.";
-    let rows = results.diagnosis.nodes.iter().map(|node| html::number_row(&node.node, &node_cells(node)));
+    let rows = results.performance.diagnosis.nodes.iter().map(|node| html::number_row(&node.node, &node_cells(node)));
     html::paragraph("hint", about) + html::table("numbers", &NODE_COLUMNS, rows.collect())
 }
 
@@ -75,11 +75,11 @@ pub(super) fn fault_phases(results: &RunResults) -> Markup {
         html::number_row(&phase.phase, &[show::rate(phase.rate), show::error_share(phase.error_share), p50, p99])
     };
     let group = |phases: &[FaultPhase]| {
-        let fault = results.faults.iter().find(|fault| fault.id == phases[0].fault)?;
+        let fault = results.scope.faults.iter().find(|fault| fault.id == phases[0].fault)?;
         let name = markup!("<tr><th colspan=\"5\"><b>#{} {}</b></th></tr>\n", fault.id, show::fault(fault));
         Some(name + phases.iter().map(row).collect::<Markup>())
     };
-    let rows = results.fault_phases.chunk_by(|one, next| one.fault == next.fault).filter_map(group);
+    let rows = results.performance.fault_phases.chunk_by(|one, next| one.fault == next.fault).filter_map(group);
     let table = html::table("numbers phases", &["", "rate", "errors", "p50", "p99"], rows.collect());
     html::section("phases", "Around each fault", table)
 }

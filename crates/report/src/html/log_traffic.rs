@@ -3,18 +3,18 @@
 use draw::{Axis, Markup, markup};
 
 use super::time_series::{chart_with_faults, finish};
-use crate::{LogTraffic, RunResults};
+use crate::{LoadSummary, LogTraffic, RunResults};
 
 /// The start and the end of a window, and its value.
 type Bar = (f64, f64, f64);
 
 pub(super) fn charts(results: &RunResults) -> Markup {
-    let Some(traffic) = &results.log_traffic else { return Markup::default() };
+    let Some(traffic) = &results.performance.log_traffic else { return Markup::default() };
     markup!("{}{}", rates(results, traffic), lag(results, traffic))
 }
 
 fn rates(results: &RunResults, traffic: &LogTraffic) -> Markup {
-    let per_second = |counts: &[u64]| bars(results, traffic, counts, 1.0 / traffic.window_seconds);
+    let per_second = |counts: &[u64]| bars(&results.load, traffic, counts, 1.0 / traffic.window_seconds);
     let (acknowledged, polled) = (per_second(&traffic.acknowledged), per_second(&traffic.polled));
     let mut chart = chart_with_faults(results, Axis::counts(highest(&acknowledged).max(highest(&polled))));
     chart.steps("line p50", &polled);
@@ -25,15 +25,15 @@ fn rates(results: &RunResults, traffic: &LogTraffic) -> Markup {
 }
 
 fn lag(results: &RunResults, traffic: &LogTraffic) -> Markup {
-    let lag = bars(results, traffic, &traffic.lag, 1.0);
+    let lag = bars(&results.load, traffic, &traffic.lag, 1.0);
     let mut chart = chart_with_faults(results, Axis::counts(highest(&lag)));
     chart.bars("fill", 0.0, &lag);
     chart.steps("line", &lag);
     finish(chart, results, "Lag: acknowledged records that nobody has polled yet")
 }
 
-fn bars(results: &RunResults, traffic: &LogTraffic, counts: &[u64], factor: f64) -> Vec<Bar> {
-    let start = |index: usize| results.load_start + traffic.window_seconds * index as f64;
+fn bars(load: &LoadSummary, traffic: &LogTraffic, counts: &[u64], factor: f64) -> Vec<Bar> {
+    let start = |index: usize| load.load_start + traffic.window_seconds * index as f64;
     counts.iter().enumerate().map(|(index, count)| (start(index), start(index + 1), *count as f64 * factor)).collect()
 }
 

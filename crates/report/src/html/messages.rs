@@ -16,15 +16,16 @@ const LEFT: f64 = 60.0;
 const TOP: f64 = 46.0;
 
 pub(super) fn messages(results: &RunResults) -> Markup {
-    if results.messages.is_empty() {
+    if results.trace.messages.is_empty() {
         return Markup::default();
     }
-    let about = match results.anomalies.is_empty() {
-        true => "How the first written value spread, or else the first messages.",
-        false => "Requests, responses, and the messages between nodes that carried new information.",
+    let about = if results.has_anomalies() {
+        "Requests, responses, and the messages between nodes that carried new information."
+    } else {
+        "How the first written value spread, or else the first messages."
     };
     let about = format!("{about} Time runs down, but not to scale. A lost message ends in a cross.");
-    let diagram = markup!("<div class=\"scroll messages\">{}</div>\n", diagram(&results.messages));
+    let diagram = markup!("<div class=\"scroll messages\">{}</div>\n", diagram(&results.trace.messages));
     html::section("messages", "Messages", html::paragraph("muted", &about) + diagram)
 }
 

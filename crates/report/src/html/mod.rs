@@ -86,24 +86,24 @@ impl RunResults {
     /// The report as a complete HTML document.
     pub fn to_html(&self) -> String {
         let sections = [if self.is_about_load() { LOAD_FIRST } else { PROBLEMS_FIRST }, ENDING].concat();
-        let title = format!("{}: {}", self.name, show::verdict(self));
+        let title = format!("{}: {}", self.info.name, show::verdict(self));
         html::page(&title, STYLE, sections.iter().map(|section| section(self)).collect())
     }
 
     /// The page of a load without checks and faults. The reasons and the exit code must be set.
     pub fn to_load_html(&self) -> String {
         let headline = match (self.exit_code, self.objectives.is_empty()) {
-            (0, true) => format!("{} without error", show::rate(self.rate.achieved)),
+            (0, true) => format!("{} without error", show::rate(self.load.rate.achieved)),
             (0, false) => "Objectives met".into(),
-            (1, _) if self.operations.ok == 0 => "No request succeeded".into(),
+            (1, _) if self.load.operations.ok == 0 => "No request succeeded".into(),
             (1, _) if self.verdict == Verdict::Invalid => "Streams were dropped".into(),
             (1, _) => "Objectives missed".into(),
             _ => "Undecided".into(),
         };
         let class = ["good", "bad", "warning"][usize::from(self.exit_code.min(2))];
-        let lines = Vec::from_iter(self.reasons.iter().cloned().chain(show::errors(self)));
+        let lines = Vec::from_iter(self.reasons.iter().cloned().chain(show::errors(&self.load)));
         let content = html::list("reasons", html::items(&lines)) + figures(self);
-        let header = html::header(class, "assize", &[&self.name, &self.started], &headline, content);
+        let header = html::header(class, "assize", &[&self.info.name, &self.info.started], &headline, content);
         let objectives = (!self.objectives.is_empty()).then_some(sections::objectives as Section);
         let sections = [
             sections::agents,
@@ -114,7 +114,7 @@ impl RunResults {
             sections::notes,
         ];
         let sections = objectives.into_iter().chain(sections).chain([time_series::script as Section]);
-        html::page(&self.name, STYLE, header + sections.map(|section| section(self)).collect::<Markup>())
+        html::page(&self.info.name, STYLE, header + sections.map(|section| section(self)).collect::<Markup>())
     }
 }
 
@@ -124,8 +124,8 @@ fn header(results: &RunResults) -> Markup {
 
 fn verdict_header(results: &RunResults) -> Markup {
     // The warning about a late load generator has a box of its own.
-    let reasons = results.reasons.iter().filter(|reason| !show::is_lateness_warning(results, reason)).cloned();
-    let remarks = show::errors(results).into_iter().chain(results.untested.closing_lines());
+    let reasons = results.reasons.iter().filter(|reason| !show::is_lateness_warning(&results.trust, reason)).cloned();
+    let remarks = show::errors(&results.load).into_iter().chain(results.scope.untested.closing_lines());
     let mut lines = show::success(results).into_iter().chain(reasons).chain(remarks);
     let lead = lines
         .next()
@@ -137,7 +137,8 @@ fn verdict_header(results: &RunResults) -> Markup {
         (2, _) | (_, Verdict::Unknown) => "warning",
         _ => "good",
     };
-    let facts = [&results.name, &results.system, &results.testbed, &results.started].map(String::as_str);
+    let facts =
+        [&results.info.name, &results.info.system, &results.info.testbed, &results.info.started].map(String::as_str);
     let mut content = lead + more;
     if summary::has_metrics_in_header(results) {
         content += figures(results);
@@ -150,20 +151,21 @@ fn figures(results: &RunResults) -> Markup {
 }
 
 fn lateness_warning(results: &RunResults) -> Markup {
-    if results.trusted || results.untrusted_because.is_empty() {
+    if results.trust.trusted || results.trust.untrusted_because.is_empty() {
         return Markup::default();
     }
-    let reason = capitalize(&results.untrusted_because);
-    if results.cut_short || !results.load_agents.missing_load().is_empty() {
+    let reason = capitalize(&results.trust.untrusted_because);
+    if results.scope.cut_short || !results.extras.load_agents.missing_load().is_empty() {
         return markup!("<p class=\"callout\"><b>Latency and rate are untrusted.</b> {}.</p>\n", reason);
     }
-    if results.outside_work.is_some() {
+    if results.trust.outside_work.is_some() {
         return markup!(
             "<p class=\"callout\"><b>Latency and rate are untrusted.</b> {}. Stop that work.</p>\n",
             reason
         );
     }
-    let best = results.best_case.as_ref().filter(|best| best.latency_us.p99 != Some(crate::results::Micros::Never));
+    let best =
+        results.load.best_case.as_ref().filter(|best| best.latency_us.p99 != Some(crate::results::Micros::Never));
     let best = best.map(|best| [best.latency_us.p50, best.latency_us.p99].map(show::micros));
     let reason = best.into_iter().fold(reason, |reason, [p50, p99]| {
         format!("{reason}. Without that, p50 would be at least {p50} and p99 at least {p99}")
@@ -172,7 +174,7 @@ fn lateness_warning(results: &RunResults) -> Markup {
         "<p class=\"callout\"><b>Latency and rate are untrusted.</b> {}. Give the load generator a core of its own, \
          stop other work on the machine, or set a lower rate.{}</p>\n",
         reason,
-        if results.folder.is_empty() { "" } else { " The consistency verdict stands." }
+        if results.info.folder.is_empty() { "" } else { " The consistency verdict stands." }
     )
 }
 

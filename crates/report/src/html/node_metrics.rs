@@ -4,18 +4,18 @@ use draw::{Axis, Markup, Point};
 
 use super::time_series::{chart_with_faults, finish, time_axis};
 use crate::NodeMetric;
-use crate::results::RunResults;
+use crate::results::{PerformanceDetails, RunResults};
 
 /// The stylesheet has this many classes `node0`, `node1` and so on.
 const LINE_STYLES: usize = 7;
 
 pub(super) fn charts(results: &RunResults) -> Markup {
-    results.node_metrics.iter().map(|metric| chart(results, metric)).collect()
+    results.performance.node_metrics.iter().map(|metric| chart(results, metric)).collect()
 }
 
 /// The time of the last scrape; 0 without one.
-pub(super) fn last_second(results: &RunResults) -> f64 {
-    let lines = results.node_metrics.iter().flat_map(|metric| metric.nodes.values());
+pub(super) fn last_second(performance: &PerformanceDetails) -> f64 {
+    let lines = performance.node_metrics.iter().flat_map(|metric| metric.nodes.values());
     lines.filter_map(|line| line.last()).map(|point| point.0).fold(0.0, f64::max)
 }
 
@@ -24,7 +24,7 @@ fn chart(results: &RunResults, metric: &NodeMetric) -> Markup {
     let shown = metric.nodes.values().flatten().filter(|point| point.0 <= end);
     let values = Vec::from_iter(shown.filter_map(|point| point.1));
     let mut chart = chart_with_faults(results, value_axis(&values));
-    for (index, node) in results.nodes.iter().enumerate() {
+    for (index, node) in results.info.nodes.iter().enumerate() {
         let Some(line) = metric.nodes.get(node) else { continue };
         let class = format!("node node{}", index % LINE_STYLES);
         chart.line(&format!("line {class}"), &points_until(line, end));

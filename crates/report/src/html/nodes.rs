@@ -10,7 +10,7 @@ use crate::growth::{NodeSeries, TrendDirection, summary};
 use crate::results::RunResults;
 
 pub(super) fn nodes(results: &RunResults) -> Markup {
-    let all = &results.nodes_over_time;
+    let all = &results.performance.nodes_over_time;
     if all.is_empty() {
         return Markup::default();
     }
@@ -30,7 +30,11 @@ pub(super) fn nodes(results: &RunResults) -> Markup {
     let names: Vec<String> = metrics.iter().map(|metric| capitalize(metric)).collect();
     let columns: Vec<&str> = [""].into_iter().chain(names.iter().map(String::as_str)).collect();
     let table = html::table("nodes", &columns, nodes.into_iter().map(row).collect());
-    html::section("nodes", "Nodes over time", html::list("reasons", html::items(&summary(&results.trends))) + table)
+    html::section(
+        "nodes",
+        "Nodes over time",
+        html::list("reasons", html::items(&summary(&results.performance.trends))) + table,
+    )
 }
 
 fn cell(results: &RunResults, series: &NodeSeries, y: &Axis) -> Markup {
@@ -39,7 +43,7 @@ fn cell(results: &RunResults, series: &NodeSeries, y: &Axis) -> Markup {
     let points: Vec<(f64, f64)> = points.iter().copied().filter(|(at, _)| (start..=end).contains(at)).collect();
     let mut chart = chart_with_faults(results, y.clone());
     chart.line("line", &points);
-    let trend = results.trends.iter().find(|trend| trend.node == *node && trend.figure == *figure);
+    let trend = results.performance.trends.iter().find(|trend| trend.node == *node && trend.figure == *figure);
     let grows = trend.filter(|trend| trend.course == TrendDirection::Grows);
     let growth = grows.map(|trend| format!(", +{} a minute", amount(unit, trend.per_minute)));
     let [first, last] = [points.first(), points.last()].map(|point| amount(unit, point.map_or(0.0, |point| point.1)));

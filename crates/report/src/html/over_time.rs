@@ -9,14 +9,15 @@ use crate::{Micros, ObjectiveOverTime, ObjectiveUnit, RunResults, StepOverTime, 
 const MAX_OPEN_STEPS: usize = 6;
 
 pub(super) fn charts(results: &RunResults) -> Markup {
-    let objectives: Markup = results.over_time.objectives.iter().filter_map(|it| objective(results, it)).collect();
+    let objectives: Markup =
+        results.performance.over_time.objectives.iter().filter_map(|it| objective(results, it)).collect();
     markup!("{}{}", users(results), objectives)
 }
 
 /// The slowest first.
 pub(super) fn steps(results: &RunResults) -> Markup {
     let slowest = |step: &StepOverTime| step.p95_us.iter().flatten().map(|it| it.or_infinity()).fold(0.0, f64::max);
-    let mut steps = Vec::from_iter(&results.over_time.steps);
+    let mut steps = Vec::from_iter(&results.performance.over_time.steps);
     steps.sort_by(|one, other| slowest(other).total_cmp(&slowest(one)));
     let grid = |steps: &[&StepOverTime]| {
         let charts: Markup = steps.iter().filter_map(|it| step(results, it)).collect();
@@ -34,8 +35,8 @@ pub(super) fn steps(results: &RunResults) -> Markup {
 }
 
 fn window(results: &RunResults, index: usize) -> (f64, f64) {
-    let start = results.load_start + results.over_time.window_seconds * index as f64;
-    (start, start + results.over_time.window_seconds)
+    let start = results.load.load_start + results.performance.over_time.window_seconds * index as f64;
+    (start, start + results.performance.over_time.window_seconds)
 }
 
 /// A missing value leaves a gap, and a lone one is a short line.
@@ -49,7 +50,7 @@ fn points(results: &RunResults, values: impl Iterator<Item = Option<f64>>) -> Ve
 }
 
 fn users(results: &RunResults) -> Option<Markup> {
-    let users = &results.over_time.users;
+    let users = &results.performance.over_time.users;
     let mut chart = chart_with_faults(results, Axis::counts(users.iter().copied().reduce(f64::max)?));
     let bar = |(index, users): (usize, &f64)| (window(results, index).0, window(results, index).1, *users);
     let bars = Vec::from_iter(users.iter().enumerate().map(bar));

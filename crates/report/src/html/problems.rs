@@ -18,50 +18,50 @@ impl RunResults {
 
     /// The evidence for a signature, or else for the first problem, as a part of another page.
     pub fn evidence_html(&self, signature: &str) -> Markup {
-        let findings = self.problem_findings();
-        let wanted = findings.iter().position(|finding| finding.signature().text == signature);
-        let with_picture = || self.problems.iter().position(|problem| self.anomaly_of(problem).is_some());
-        let index = wanted.or_else(with_picture).unwrap_or(0);
-        let Some(finding) = findings.get(index) else { return Markup::default() };
-        evidence(self, &self.problems[index], finding, None) + advice(finding.kind)
+        let wanted = self.problem_findings().find(|finding| finding.signature().text == signature);
+        let with_picture = || self.problem_findings().find(|finding| finding.counterexample.is_some());
+        let first = || self.problem_findings().next();
+        let Some(finding) = wanted.or_else(with_picture).or_else(first) else { return Markup::default() };
+        evidence(self, finding, None) + advice(finding.kind)
     }
+}
+
+/// One problem, as data and as text.
+struct Occurrence<'r> {
+    /// Its index among the problems, by which the timeline knows it.
+    index: usize,
+    finding: &'r Finding,
+    problem: Problem,
 }
 
 /// Counterexamples after the first problem are folded.
 pub(super) fn problems(results: &RunResults) -> Markup {
-    let mut groups: Vec<(String, Vec<usize>)> = Vec::new();
-    let findings = results.problem_findings();
-    for (index, finding) in findings.iter().enumerate() {
+    let mut groups: Vec<(String, Vec<Occurrence<'_>>)> = Vec::new();
+    for (index, (finding, problem)) in results.problem_findings().zip(results.problems()).enumerate() {
         let signature = finding.signature().text;
+        let occurrence = Occurrence { index, finding, problem };
         match groups.iter_mut().find(|(known, _)| *known == signature) {
-            Some((_, indices)) => indices.push(index),
-            None => groups.push((signature, vec![index])),
+            Some((_, occurrences)) => occurrences.push(occurrence),
+            None => groups.push((signature, vec![occurrence])),
         }
     }
-    let entry = |(number, (_, indices)): (usize, &(String, Vec<usize>))| {
-        let first = &results.problems[indices[0]];
-        let repeat = (!first.repeat.is_empty()).then(|| html::code("command", &first.repeat));
+    let entry = |(number, (_, occurrences)): (usize, &(String, Vec<Occurrence<'_>>))| {
+        let first = &occurrences[0];
+        let repeat = (!first.problem.repeat.is_empty()).then(|| html::code("command", &first.problem.repeat));
         let others: Markup =
-            indices[1..].iter().map(|index| occurrence(results, &findings, *index, false, Markup::default())).collect();
+            occurrences[1..].iter().map(|other| occurrence(results, other, false, Markup::default())).collect();
         let others = (!others.is_empty())
             .then(|| markup!("<div class=\"others\"><p class=\"what\">Further occurrences</p>{}</div>", others));
-        occurrence(
-            results,
-            &findings,
-            indices[0],
-            number == 0 || results.anomaly_of(first).is_none(),
-            markup!("{}{}{}", advice(findings[indices[0]].kind), repeat, others),
-        )
+        let is_open = number == 0 || first.finding.counterexample.is_none();
+        let content =
+            occurrence(results, first, is_open, markup!("{}{}{}", advice(first.finding.kind), repeat, others));
+        markup!("<article class=\"problem\">{}</article>\n", content)
     };
-    let other =
-        |anomaly: &Anomaly| markup!("<h3>{}</h3>{}", capitalize(&anomaly.title), counterexample(anomaly, &|it| it));
-    let all = groups.iter().enumerate().map(entry).chain(results.anomalies_without_problem().map(other));
-    let articles = all.map(|content| markup!("<article class=\"problem\">{}</article>\n", content));
-    html::section("problems", "Problems found", or_none(articles.collect()))
+    html::section("problems", "Problems found", or_none(groups.iter().enumerate().map(entry).collect()))
 }
 
 pub(super) fn unless_none(results: &RunResults) -> Markup {
-    if results.problems.is_empty() && results.anomalies.is_empty() { Markup::default() } else { problems(results) }
+    if results.problem_findings().next().is_none() { Markup::default() } else { problems(results) }
 }
 
 /// Missed objectives and reasons for `unknown`, which have no evidence to show.
@@ -71,7 +71,7 @@ pub(super) fn reasons(results: &RunResults) -> Markup {
         markup!("<article class=\"reason\"><h3>{}</h3>{}</article>\n", title, advice(finding.kind))
     };
     let mut reasons = results.reasons_to_explain();
-    if results.diagnosis.bottleneck.is_some() {
+    if results.performance.diagnosis.bottleneck.is_some() {
         reasons.retain(|finding| finding.kind != FindingKind::ObjectiveMissed);
     }
     html::section("reasons", "Why it did not pass", reasons.iter().map(entry).collect())
@@ -84,8 +84,8 @@ fn advice(kind: FindingKind) -> Markup {
     markup!("<dl class=\"advice\">{}</dl>\n", Markup::from_iter(parts))
 }
 
-fn occurrence(results: &RunResults, findings: &[Finding], index: usize, is_open: bool, more: Markup) -> Markup {
-    let problem = &results.problems[index];
+fn occurrence(results: &RunResults, occurrence: &Occurrence<'_>, is_open: bool, more: Markup) -> Markup {
+    let Occurrence { index, finding, problem } = occurrence;
     let (severity, title) = (mark(problem.severity.name(), problem.severity.name()), capitalize(&problem.title));
     let summary = markup!(
         r#"<summary><h3>{} {}</h3><span class="id">{}</span></summary>"#,
@@ -97,18 +97,18 @@ fn occurrence(results: &RunResults, findings: &[Finding], index: usize, is_open:
         "<details{}>{}{}{}</details>",
         is_open.then_some(" open"),
         summary,
-        evidence(results, problem, &findings[index], Some(index)),
+        evidence(results, finding, Some(*index)),
         more
     )
 }
 
 /// With the problem's index, it links to the timeline.
-fn evidence(results: &RunResults, problem: &Problem, finding: &Finding, index: Option<usize>) -> Markup {
-    let span = index.and_then(|index| *results.whole_timeline.problem_spans.get(index)?);
+fn evidence(results: &RunResults, finding: &Finding, index: Option<usize>) -> Markup {
+    let span = index.and_then(|index| *results.trace.whole_timeline.problem_spans.get(index)?);
     let linked = |content: Markup| span.map_or(content.clone(), |span| timeline::link(span, index, content));
     let there = span.map(|_| markup!("<p>{}</p>\n", linked(markup!("Show it on the timeline"))));
     let lines = || html::list("story", finding.evidence.iter().map(evidence_line).collect());
-    let explanation = results.anomaly_of(problem).map_or_else(lines, |anomaly| counterexample(anomaly, &linked));
+    let explanation = finding.counterexample.as_deref().map_or_else(lines, |anomaly| counterexample(anomaly, &linked));
     markup!("{}{}{}", finding.diagram.as_deref().map(sequence::diagram), explanation, there)
 }
 

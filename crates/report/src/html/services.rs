@@ -19,7 +19,7 @@ const MAX_NAME_CHARACTERS: usize = 18;
 const MIN_SCALE: f64 = 0.68;
 
 pub(super) fn picture(results: &RunResults) -> Markup {
-    let diagnosis = &results.diagnosis;
+    let diagnosis = &results.performance.diagnosis;
     let links = &diagnosis.links[..diagnosis.links.len().min(MAX_LINKS)];
     if !results.has_real_time() || links.len() < 2 {
         return Markup::default();

@@ -12,9 +12,10 @@ const TICKS: [(f64, &str); 7] =
     [(2.0, "50 %"), (1e1, "90"), (1e2, "99"), (1e3, "99.9"), (1e4, "99.99"), (1e5, "99.999"), (1e6, "99.9999")];
 
 pub(super) fn spectrum(results: &RunResults) -> Markup {
-    let latencies: Vec<Micros> = results.spectrum.iter().map(|point| point.latency_us).collect();
+    let latencies: Vec<Micros> = results.extras.spectrum.iter().map(|point| point.latency_us).collect();
     let Some(y) = latency_axis(&latencies) else { return Markup::default() };
-    let points = results.spectrum.iter().map(|point| (1.0 / (1.0 - point.quantile), point.latency_us.or_infinity()));
+    let points =
+        results.extras.spectrum.iter().map(|point| (1.0 / (1.0 - point.quantile), point.latency_us.or_infinity()));
     let end = points.clone().map(|point| point.0).filter(|x| x.is_finite()).fold(2.0, f64::max);
     let x = TICKS.into_iter().fold(Axis::log(1.0, end), |axis, (value, label)| axis.with_tick(value, label));
     let (answered, unanswered): (Vec<_>, Vec<_>) = points.partition(|point| point.1.is_finite());
@@ -34,11 +35,11 @@ pub(super) fn spectrum(results: &RunResults) -> Markup {
     let row = |name: &str, l: &LatencyUs| {
         html::number_row(name, &[l.p50, l.p90, l.p99, l.p999, l.max, l.mean].map(show::micros))
     };
-    let mut rows = row("from when it was due", &results.latency_us);
-    if let Some(answered) = &results.answered_latency_us {
+    let mut rows = row("from when it was due", &results.load.latency_us);
+    if let Some(answered) = &results.load.answered_latency_us {
         rows += row("answered, from when it was due", answered);
     }
-    rows += row("answered, from when it was sent", &results.service_us);
+    rows += row("answered, from when it was sent", &results.load.service_us);
     let table = html::table("numbers", &["", "p50", "p90", "p99", "p99.9", "max", "mean"], rows);
     html::section("spectrum", "Latency spectrum", chart + table)
 }

@@ -9,14 +9,20 @@ use crate::{Finding, RunResults, show};
 pub(super) fn header(results: &RunResults) -> Option<Markup> {
     let failure = results.opening_failure()?;
     let summary = failure.summary.as_ref()?;
-    let facts = [results.verdict.name(), &results.name, &results.system, &results.testbed, &results.started];
+    let facts = [
+        results.verdict.name(),
+        &results.info.name,
+        &results.info.system,
+        &results.info.testbed,
+        &results.info.started,
+    ];
     let facts: Markup = facts.iter().filter(|it| !it.is_empty()).map(|it| markup!("<span>{}</span>", *it)).collect();
 
     let mut content = markup!("<p class=\"about\"><b>assize</b> {}</p>\n", facts);
     content += markup!("<h1>{}</h1>\n", html::prose(&summary.symptom));
     content += markup!("<p class=\"lead\">{}</p>\n", html::prose(&summary.circumstances));
     content += failure.picture_html();
-    if let Some(repeat) = results.repeat.first() {
+    if let Some(repeat) = results.reproduction.repeat.first() {
         content += html::paragraph("what", &capitalize(&repeat.what)) + html::code("command", &repeat.command);
     }
     Some(markup!("<header class=\"bad failure\">\n{}</header>\n{}", content, verdict(results)))
@@ -35,8 +41,8 @@ impl Finding {
 
 fn verdict(results: &RunResults) -> Markup {
     let mut lines = results.reasons.clone();
-    lines.extend(show::errors(results));
-    lines.extend(results.untested.closing_lines());
+    lines.extend(show::errors(&results.load));
+    lines.extend(results.scope.untested.closing_lines());
     let headline = html::paragraph("lead", &capitalize(&show::verdict(results)));
     html::section("verdict", "Verdict", headline + html::list("reasons", html::items(&lines)))
 }

@@ -24,13 +24,14 @@ const LEGEND: [(&str, &str); 6] = [
 pub(super) fn tasks(results: &RunResults) -> Markup {
     let time = time_axis(results);
     let (start, end) = time.range();
-    let shown: Vec<&TaskAttempt> = results.tasks.iter().filter(|it| it.end >= start && it.start <= end).collect();
+    let shown: Vec<&TaskAttempt> =
+        results.extras.tasks.iter().filter(|it| it.end >= start && it.start <= end).collect();
     if shown.is_empty() {
         return Markup::default();
     }
     let mut bars: BTreeMap<_, Vec<Markup>> = BTreeMap::new();
     for attempt in shown.iter().take(MAX_BARS) {
-        let position = results.nodes.iter().position(|node| *node == attempt.node);
+        let position = results.info.nodes.iter().position(|node| *node == attempt.node);
         let kind = attempt.task.split(' ').next().unwrap_or_default();
         bars.entry((position, &attempt.node, kind)).or_default().push(bar(&time, attempt));
     }
@@ -38,13 +39,13 @@ pub(super) fn tasks(results: &RunResults) -> Markup {
         let band = |f: &Fault| {
             markup!(r#"<i class="fault" {} title="{}"></i>"#, between(&time, f.start, f.end), show::fault(f))
         };
-        results.faults.iter().filter(|fault| affects(fault)).map(band).collect()
+        results.scope.faults.iter().filter(|fault| affects(fault)).map(band).collect()
     };
     let lane = |name: &str, content: Markup| markup!("<div class=\"lane\"><span>{}</span>{}</div>\n", name, content);
     let mut lanes = Markup::default();
-    if !results.faults.is_empty() {
+    if !results.scope.faults.is_empty() {
         let label = |f: &Fault| markup!("<b {}>{} {}</b>", between(&time, f.start, f.end), f.kind, f.nodes.join(" "));
-        lanes += lane("faults", results.faults.iter().map(label).collect());
+        lanes += lane("faults", results.scope.faults.iter().map(label).collect());
     }
     for ((_, node, kind), bars) in bars {
         lanes +=

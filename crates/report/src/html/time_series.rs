@@ -12,10 +12,11 @@ use crate::show;
 use crate::stress::Stress;
 
 pub(super) fn charts(results: &RunResults) -> Markup {
-    let Some(first) = results.series.windows.first() else {
+    let Some(first) = results.performance.series.windows.first() else {
         return html::section("time", "Over time", node_metrics::charts(results));
     };
-    let overload: Vec<String> = results.stress.iter().flat_map(Stress::sentences).map(|it| capitalize(&it)).collect();
+    let overload: Vec<String> =
+        results.performance.stress.iter().flat_map(Stress::sentences).map(|it| capitalize(&it)).collect();
     let overload = (!overload.is_empty()).then(|| markup!("<p>Overload: {}.</p>\n", overload.join(". ")));
     let clock = format!("Seconds on the clock of the run; the load began at {}.", show::instant(first.start));
     let content = markup!("{}{}{}{}", overload, html::paragraph("hint", &clock), throughput(results), latency(results));
@@ -25,7 +26,7 @@ pub(super) fn charts(results: &RunResults) -> Markup {
 
 /// The script, with the data for its tooltips: one array for each column, in order of time.
 pub(super) fn script(results: &RunResults) -> Markup {
-    let windows = &results.series.windows;
+    let windows = &results.performance.series.windows;
     if windows.is_empty() {
         return Markup::default();
     }
@@ -42,17 +43,17 @@ pub(super) fn script(results: &RunResults) -> Markup {
         "p50": column(|w| show::micros(w.p50_us).into()),
         "p99": column(|w| show::micros(w.p99_us).into()),
         "max": column(|w| show::micros(w.max_us).into()),
-        "faults": results.faults.iter().map(fault).collect::<Value>(),
+        "faults": results.scope.faults.iter().map(fault).collect::<Value>(),
     });
     html::script(include_str!("script.js"), &data.to_string())
 }
 
 /// The load phase, in seconds on the clock of the run.
 pub(super) fn time_axis(results: &RunResults) -> Axis {
-    let start = results.series.windows.first().map_or(results.load_start, |window| window.start);
-    let end = match results.series.windows.last() {
+    let start = results.performance.series.windows.first().map_or(results.load.load_start, |window| window.start);
+    let end = match results.performance.series.windows.last() {
         Some(window) => window.start + window.seconds,
-        None => node_metrics::last_second(results),
+        None => node_metrics::last_second(&results.performance),
     };
     Axis::linear(start, end.max(start + 1e-3)).with_round_ticks(6, &|at| format!("{} s", round_to_millis(at)))
 }
@@ -67,7 +68,7 @@ pub(super) fn between(time: &Axis, from: f64, to: f64) -> Markup {
 /// An empty chart over time, with the faults as bands in its background.
 pub(super) fn chart_with_faults(results: &RunResults, y: Axis) -> Chart {
     let mut chart = Chart::new(time_axis(results), y, None);
-    results.faults.iter().for_each(|fault| chart.band("band", (fault.start, fault.end), 1.0));
+    results.scope.faults.iter().for_each(|fault| chart.band("band", (fault.start, fault.end), 1.0));
     let (start, end) = time_axis(results).range();
     let half_width = (end - start) / 1000.0;
     violations(results).for_each(|(_, (_, at))| chart.band("violation", (at - half_width, at + half_width), 1.0));
@@ -77,7 +78,7 @@ pub(super) fn chart_with_faults(results: &RunResults, y: Axis) -> Chart {
 /// The critical problems that showed during the load, by their indices.
 fn violations(results: &RunResults) -> impl Iterator<Item = (usize, (f64, f64))> {
     let (start, end) = time_axis(results).range();
-    let spans = results.whole_timeline.problem_spans.iter().zip(&results.problems).enumerate();
+    let spans = results.trace.whole_timeline.problem_spans.iter().zip(results.problem_findings()).enumerate();
     let critical = spans.filter(|(_, (_, problem))| problem.severity == Severity::Critical);
     critical.filter_map(move |(index, (span, _))| Some((index, span.filter(|(_, at)| (start..=end).contains(at))?)))
 }
@@ -91,11 +92,12 @@ pub(super) fn finish(mut chart: Chart, results: &RunResults, title: &str) -> Mar
     };
     let cross = |(index, span): (usize, (f64, f64))| {
         let (place, link) = (between(&time, span.1, span.1), timeline::link(span, Some(index), markup!("✗")));
-        markup!(r#"<b class="violation" {} title="{}">{}</b>"#, place, results.problems[index].title, link)
+        let title = results.problem_findings().nth(index).map(crate::Finding::title);
+        markup!(r#"<b class="violation" {} title="{}">{}</b>"#, place, title, link)
     };
     chart.legend("fault", "fault");
     violations(results).take(1).for_each(|_| chart.legend("violation", "violation"));
-    let labels: Markup = results.faults.iter().map(label).chain(violations(results).map(cross)).collect();
+    let labels: Markup = results.scope.faults.iter().map(label).chain(violations(results).map(cross)).collect();
     chart.to_html("timed", title, markup!(r#"<div class="bands">{}</div>"#, labels))
 }
 
@@ -105,9 +107,9 @@ const MAX_MULTIPLE_OF_OFFERED: f64 = 2.0;
 
 fn throughput(results: &RunResults) -> Markup {
     // A load that ends just after a request leaves a last window that is too short to have a rate.
-    let windows = match results.series.windows.split_last() {
+    let windows = match results.performance.series.windows.split_last() {
         Some((last, rest @ [first, ..])) if last.seconds < first.seconds / 10.0 => rest,
-        _ => results.series.windows.as_slice(),
+        _ => results.performance.series.windows.as_slice(),
     };
     let offered = windows.iter().map(|w| rate(w.asked, w)).fold(1.0, f64::max);
     let peak = windows.iter().map(|w| rate(w.completed, w)).fold(offered, f64::max);
@@ -132,7 +134,7 @@ fn throughput(results: &RunResults) -> Markup {
 }
 
 fn latency(results: &RunResults) -> Option<Markup> {
-    let windows = &results.series.windows;
+    let windows = &results.performance.series.windows;
     let all: Vec<Micros> = windows.iter().flat_map(|w| [w.p50_us, w.p99_us, w.max_us]).flatten().collect();
     let mut chart = chart_with_faults(results, latency_axis(&all)?);
     for window in windows.iter().filter(|w| w.max_us == Some(Micros::Never)) {

@@ -21,8 +21,8 @@ pub fn without_log_lines(page: &str) -> String {
 impl RunResults {
     /// A page with only the timeline.
     pub fn to_timeline_html(&self) -> String {
-        let header = html::header("", "assize", &[&self.name, &self.run], "Timeline", Markup::default());
-        html::page(&format!("{}: timeline", self.name), STYLE, header + timeline(self))
+        let header = html::header("", "assize", &[&self.info.name, &self.info.run], "Timeline", Markup::default());
+        html::page(&format!("{}: timeline", self.info.name), STYLE, header + timeline(self))
     }
 }
 
@@ -34,7 +34,7 @@ pub(super) fn link((from, to): (f64, f64), problem: Option<usize>, content: Mark
 
 /// Where the timeline opens, in the form of its links.
 fn first_failure(results: &RunResults) -> Option<String> {
-    let problems = results.problems.iter().zip(&results.whole_timeline.problem_spans).enumerate();
+    let problems = results.problem_findings().zip(&results.trace.whole_timeline.problem_spans).enumerate();
     let mut failures = problems.filter(|(_, (problem, _))| problem.severity != Severity::Minor);
     failures.find_map(|(index, (_, span))| span.map(|(from, to)| format!("{from:.6},{to:.6},{index}")))
 }
@@ -53,7 +53,7 @@ pub(super) fn folded(results: &RunResults) -> Markup {
 }
 
 fn content(results: &RunResults) -> Markup {
-    let all = &results.whole_timeline;
+    let all = &results.trace.whole_timeline;
     let row = |TimelineEvent { at, kind, who, text }: &TimelineEvent| {
         let class = match kind {
             TimelineEventKind::Fault => "fault",
@@ -72,7 +72,7 @@ fn content(results: &RunResults) -> Markup {
         let omitted = base::units::show_count(all.omitted);
         about += &format!(" {omitted} rows far from here are left out; `assize serve` shows any moment in full.");
     }
-    let table = html::table("moments", &[], results.timeline.iter().map(row).collect());
+    let table = html::table("moments", &[], results.trace.timeline.iter().map(row).collect());
     if all.rows.is_empty() && table.is_empty() {
         return table;
     }
@@ -93,14 +93,14 @@ fn content(results: &RunResults) -> Markup {
 
 /// The share of continuations that fail, by the moment from which they differ from the run.
 pub(super) fn cause(results: &RunResults) -> Markup {
-    let Some(cause) = &results.cause else { return Markup::default() };
+    let Some(cause) = &results.trace.cause else { return Markup::default() };
     let points =
         Vec::from_iter(cause.samples.iter().map(|&(at, failed, all)| (at, f64::from(failed) / f64::from(all.max(1)))));
     let end = points.last().map_or(1.0, |point| point.0.max(1e-3));
     let time = Axis::linear(0.0, end).with_round_ticks(6, &|at| format!("{} s", (at * 1e3).round() / 1e3));
     let share = Axis::linear(0.0, 1.05).with_tick(0.0, "0 %").with_tick(0.5, "50 %").with_tick(1.0, "100 %");
     let mut chart = Chart::new(time, share, None);
-    results.faults.iter().for_each(|fault| chart.band("band", (fault.start, fault.end), 1.0));
+    results.scope.faults.iter().for_each(|fault| chart.band("band", (fault.start, fault.end), 1.0));
     chart.line("line", &points);
     chart.legend("fault", "fault");
     let there =

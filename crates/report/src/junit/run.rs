@@ -4,7 +4,7 @@
 //! could not be injected is `skipped`.
 
 use super::{TestCase, TestStatus, TestSuite};
-use crate::results::{Anomaly, Check, Fault, LatencyUs, Objective, ObjectiveStatus, Operations, RunResults, Verdict};
+use crate::results::{Check, Fault, LatencyUs, Objective, ObjectiveStatus, Operations, RunResults, Verdict};
 use crate::skipped::SkippedFault;
 use crate::{TestResult, show};
 
@@ -14,8 +14,11 @@ impl RunResults {
         let mut groups = [
             ("check", self.checks.iter().map(check_case).collect::<Vec<TestCase>>()),
             ("objectives", self.objectives.iter().map(objective_case).collect()),
-            ("tests", self.tests.iter().map(test_case).collect()),
-            ("faults", self.faults.iter().map(fault_case).chain(self.left_out.iter().map(skipped_case)).collect()),
+            ("tests", self.extras.tests.iter().map(test_case).collect()),
+            (
+                "faults",
+                self.scope.faults.iter().map(fault_case).chain(self.scope.left_out.iter().map(skipped_case)).collect(),
+            ),
         ];
         let verdict = self.verdict_case(groups.iter().flat_map(|(_, tests)| tests));
         groups[0].1.extend(verdict);
@@ -23,7 +26,7 @@ impl RunResults {
             let bad = tests.iter_mut().filter(|test| matches!(test.status, TestStatus::Failure | TestStatus::Error));
             for test in bad {
                 let is_violation = name == "check" && test.status == TestStatus::Failure;
-                test.text = with_details(&test.text, if is_violation { &self.anomalies } else { &[] }, self);
+                test.text = with_details(&test.text, is_violation, self);
             }
             let mut suite = TestSuite::new(name, self.junit_class(name), tests);
             suite.properties.push(("seed".into(), self.seed.to_string()));
@@ -31,13 +34,18 @@ impl RunResults {
             suite
         };
         let suites = groups.into_iter().filter(|(_, tests)| !tests.is_empty()).map(suite);
-        super::document(&self.name, self.seconds, &suites.collect::<Vec<_>>())
+        super::document(&self.info.name, self.info.seconds, &suites.collect::<Vec<_>>())
     }
 
     /// The JUnit class of a group of its tests: `raft-kv.seed-1-5d41402a.check`. The seed and a hash
     /// of the plan keep the runs of a series or a comparison apart.
     pub fn junit_class(&self, group: &str) -> String {
-        format!("{}.seed-{}-{:08x}.{group}", self.name, self.seed, base::Fingerprint::of(&self.plan) as u32)
+        format!(
+            "{}.seed-{}-{:08x}.{group}",
+            self.info.name,
+            self.seed,
+            base::Fingerprint::of(&self.reproduction.plan) as u32
+        )
     }
 
     /// A JUnit test for the verdict, if none of `tests` shows it. A run that was cut short may have
@@ -105,9 +113,13 @@ fn skipped_case(fault: &SkippedFault) -> TestCase {
 
 /// A property for each step and each server.
 fn metric_properties(results: &RunResults) -> impl Iterator<Item = (String, String)> {
-    let steps =
-        results.steps.iter().map(|it| (format!("step {}: {}", it.scenario, it.name), it.operations, it.latency_us));
-    let servers = results.servers.iter().map(|it| (format!("server {}", it.name), it.operations, it.latency_us));
+    let steps = results
+        .breakdown
+        .steps
+        .iter()
+        .map(|it| (format!("step {}: {}", it.scenario, it.name), it.operations, it.latency_us));
+    let servers =
+        results.breakdown.servers.iter().map(|it| (format!("server {}", it.name), it.operations, it.latency_us));
     let property = |(name, operations, latency): (String, Operations, LatencyUs)| {
         let ([p50, p90, p99, max], invoked) = (show::percentiles(&latency), operations.total());
         let value =
@@ -117,13 +129,13 @@ fn metric_properties(results: &RunResults) -> impl Iterator<Item = (String, Stri
     steps.chain(servers).map(property)
 }
 
-/// Appends the counterexamples and the commands that repeat the run.
-fn with_details(text: &str, anomalies: &[Anomaly], results: &RunResults) -> String {
+/// Appends the counterexamples of a violation, and the commands that repeat the run.
+fn with_details(text: &str, is_violation: bool, results: &RunResults) -> String {
     let mut lines = vec![text.to_string()];
-    for anomaly in anomalies.iter().filter(|anomaly| !anomaly.title.is_empty()) {
+    for anomaly in results.anomalies().filter(|anomaly| is_violation && !anomaly.title.is_empty()) {
         lines.push(format!("\n{}", anomaly.title));
         lines.extend(anomaly.story.iter().cloned());
     }
-    lines.extend(results.repeat.iter().map(|command| format!("\n{}: {}", command.what, command.command)));
+    lines.extend(results.reproduction.repeat.iter().map(|command| format!("\n{}: {}", command.what, command.command)));
     lines.join("\n")
 }

@@ -3,7 +3,7 @@
 use super::steps::numbers;
 use super::{Align, BOLD, DIM, Page, Table};
 use crate::load_tables::{CALL_COLUMNS, NODE_COLUMNS, call_cells, inner_calls, node_cells};
-use crate::{Command, FindingKind, RunResults, show};
+use crate::{Command, FindingKind, PerformanceDetails, RunResults, show};
 
 const MAX_CALLS: usize = 6;
 /// Fewer calls for a request, and in flight, are health checks and the like.
@@ -12,8 +12,8 @@ const RARE: f64 = 0.05;
 const NUMBERS_WIDTH: usize = 50;
 const MIN_NAME_WIDTH: usize = 60;
 
-pub(super) fn bottleneck(page: &mut Page, results: &RunResults) {
-    let Some(bottleneck) = &results.diagnosis.bottleneck else { return };
+pub(super) fn bottleneck(page: &mut Page, performance: &PerformanceDetails) {
+    let Some(bottleneck) = &performance.diagnosis.bottleneck else { return };
     page.heading("bottleneck");
     for line in show::wrap(&bottleneck.sentences(), page.width - 2) {
         page.line(&format!("  {}", page.paint(BOLD, &line)));
@@ -26,14 +26,15 @@ pub(super) fn bottleneck(page: &mut Page, results: &RunResults) {
 
 pub(super) fn nodes(page: &mut Page, results: &RunResults) {
     if results.is_about_load() {
-        let rows = results.diagnosis.nodes.iter().map(|node| [vec![node.node.clone()], node_cells(node)].concat());
+        let rows =
+            results.performance.diagnosis.nodes.iter().map(|node| [vec![node.node.clone()], node_cells(node)].concat());
         numbers(page, "nodes", &NODE_COLUMNS, rows.collect());
     }
 }
 
 pub(super) fn calls(page: &mut Page, results: &RunResults) {
     let misses_objective = results.main_failure().is_some_and(|it| it.kind == FindingKind::ObjectiveMissed);
-    let calls = Vec::from_iter(inner_calls(&results.diagnosis).filter(|call| call.is_decoded));
+    let calls = Vec::from_iter(inner_calls(&results.performance.diagnosis).filter(|call| call.is_decoded));
     let are_all_rare = calls.iter().all(|call| call.per_request.max(call.in_flight) < RARE);
     if are_all_rare || !(results.is_about_load() || misses_objective) {
         return;

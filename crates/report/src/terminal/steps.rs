@@ -4,18 +4,18 @@ use base::units::show_count;
 
 use super::{BOLD, DIM, Page, RED, Table, YELLOW};
 use crate::agents::AgentsReport;
-use crate::results::RunResults;
+use crate::results::{ExtraResults, LoadBreakdown};
 use crate::servers::ServerResults;
 use crate::{TestResult, show};
 
-pub(super) fn steps(page: &mut Page, results: &RunResults) {
-    if results.steps.is_empty() {
+pub(super) fn steps(page: &mut Page, breakdown: &LoadBreakdown) {
+    if breakdown.steps.is_empty() {
         return;
     }
     page.heading("steps");
     let mut table = Table::for_numbers(&show::STEP_COLUMNS);
-    for scenario in &results.scenarios {
-        for (name, step) in results.step_rows().filter(|(_, step)| step.scenario == scenario.name) {
+    for scenario in &breakdown.scenarios {
+        for (name, step) in breakdown.step_rows().filter(|(_, step)| step.scenario == scenario.name) {
             let [asked, refused, errors, unexpected] = step.counts().map(show_count);
             let [p50, p90, p99, max] = show::percentiles(&step.latency_us);
             table.row([
@@ -34,7 +34,7 @@ pub(super) fn steps(page: &mut Page, results: &RunResults) {
     page.table(table);
     page.heading("scenarios");
     let mut table = Table::for_numbers(&show::SCENARIO_COLUMNS);
-    for scenario in &results.scenarios {
+    for scenario in &breakdown.scenarios {
         let [begun, completed] = [scenario.begun, scenario.completed].map(show_count);
         let [p50, p90, p99, max] = show::percentiles(&scenario.duration_us);
         let cells = [&scenario.name, &begun, &completed, &p50, &p90, &p99, &max];
@@ -43,12 +43,12 @@ pub(super) fn steps(page: &mut Page, results: &RunResults) {
     page.table(table);
 }
 
-pub(super) fn servers(page: &mut Page, results: &RunResults) {
-    numbers(page, "servers", &ServerResults::HEADINGS, results.servers.iter().map(ServerResults::row).collect());
+pub(super) fn servers(page: &mut Page, breakdown: &LoadBreakdown) {
+    numbers(page, "servers", &ServerResults::HEADINGS, breakdown.servers.iter().map(ServerResults::row).collect());
 }
 
-pub(super) fn agents(page: &mut Page, results: &RunResults) {
-    numbers(page, "load agents", &AgentsReport::HEADINGS, results.load_agents.rows());
+pub(super) fn agents(page: &mut Page, extras: &ExtraResults) {
+    numbers(page, "load agents", &AgentsReport::HEADINGS, extras.load_agents.rows());
 }
 
 /// A table whose rows are a name and numbers; nothing if it has none.
@@ -64,14 +64,14 @@ pub(super) fn numbers(page: &mut Page, title: &str, headings: &[&str], rows: Vec
     page.table(table);
 }
 
-pub(super) fn tests(page: &mut Page, results: &RunResults) {
+pub(super) fn tests(page: &mut Page, extras: &ExtraResults) {
     const MAX_ROWS: usize = 10;
     const MAX_NAME_CHARACTERS: usize = 40;
-    let title = match results.tests.len() {
+    let title = match extras.tests.len() {
         ..=MAX_ROWS => "single tests".into(),
         all => format!("single tests ({MAX_ROWS} of {all}; the report has all)"),
     };
-    let mut rows = Vec::from_iter(results.tests.iter().take(MAX_ROWS).map(TestResult::row));
+    let mut rows = Vec::from_iter(extras.tests.iter().take(MAX_ROWS).map(TestResult::row));
     for row in &mut rows {
         // The end of a name tells it from the others.
         let excess = row[0].chars().count().saturating_sub(MAX_NAME_CHARACTERS);
@@ -82,9 +82,9 @@ pub(super) fn tests(page: &mut Page, results: &RunResults) {
     numbers(page, &title, &TestResult::HEADINGS, rows);
 }
 
-pub(super) fn tables(page: &mut Page, results: &RunResults) {
+pub(super) fn tables(page: &mut Page, extras: &ExtraResults) {
     const MAX_ROWS: usize = 20;
-    for metrics in &results.tables {
+    for metrics in &extras.tables {
         page.heading(&metrics.title);
         let mut table = Table::for_numbers(&metrics.headings());
         for (name, numbers) in metrics.rows.iter().take(MAX_ROWS) {

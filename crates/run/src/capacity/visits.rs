@@ -66,16 +66,16 @@ fn whole_millis(length: Duration) -> String {
 
 /// Why visits do not end as fast as they begin.
 pub(super) fn unsteady(results: &RunResults, is_recorded: bool) -> Option<String> {
-    let users = &results.over_time.users;
+    let users = &results.performance.over_time.users;
     let quarter = users.len().div_ceil(4);
     let mean = |users: &[f64]| users.iter().sum::<f64>() / users.len() as f64;
     let (first, last) = (mean(users.get(..quarter)?), mean(&users[users.len() - quarter..]));
-    let begun = results.scenarios.iter().map(|it| it.begun).sum::<u64>() as f64;
+    let begun = results.breakdown.scenarios.iter().map(|it| it.begun).sum::<u64>() as f64;
     // With random arrivals or pauses, the number of users varies by its square root.
     if last - first > (3.0 * first.sqrt()).max(0.02 * begun).max(3.0) {
         return Some(format!("visits end more slowly than they begin: the users grew from {first:.0} to {last:.0}"));
     }
-    let broken = (results.operations.total() - results.operations.answered) as f64;
+    let broken = (results.load.operations.total() - results.load.operations.answered) as f64;
     (is_recorded && broken > (MAX_BROKEN_SHARE * begun).max(1.0))
         .then(|| format!("{broken} of {begun} visits broke off"))
 }
@@ -90,14 +90,14 @@ pub struct RefusedStep {
 
 impl RefusedStep {
     pub(super) fn find(results: &RunResults, objectives: &[Objective]) -> Option<RefusedStep> {
-        let answered = results.answered_latency_us.unwrap_or(results.latency_us);
+        let answered = results.load.answered_latency_us.unwrap_or(results.load.latency_us);
         let usual_seconds = super::finite(answered.p90).map_or(0.0, |micros| micros / 1e6);
         let is_missed =
             |it: &Objective| matches!(it, Objective::Latency(_, limit) if usual_seconds > limit.as_secs_f64());
         if objectives.iter().any(is_missed) {
             return None;
         }
-        results.over_time.steps.iter().find_map(RefusedStep::towards_end)
+        results.performance.over_time.steps.iter().find_map(RefusedStep::towards_end)
     }
 
     /// The longest end of the load in which it is refused often.
@@ -132,9 +132,9 @@ mod tests {
         step.requests = vec![25; refusals.len()];
         step.refusals = refusals.into();
         let mut results = RunResults::default();
-        results.over_time.users = users.into();
-        results.over_time.steps = vec![step];
-        results.scenarios = vec![Scenario { begun: 100, ..Scenario::default() }];
+        results.performance.over_time.users = users.into();
+        results.performance.over_time.steps = vec![step];
+        results.breakdown.scenarios = vec![Scenario { begun: 100, ..Scenario::default() }];
         results
     }
 
@@ -143,7 +143,7 @@ mod tests {
         assert_eq!(unsteady(&run(&[50.0, 56.0, 47.0, 58.0], &[]), true), None);
         assert!(unsteady(&run(&[50.0, 60.0, 70.0, 80.0], &[]), false).is_some_and(|it| it.ends_with("from 50 to 80")));
         let mut results = run(&[50.0; 4], &[]);
-        results.operations = Operations { ok: 1990, fail: 0, info: 10, answered: 1990 };
+        results.load.operations = Operations { ok: 1990, fail: 0, info: 10, answered: 1990 };
         assert_eq!(unsteady(&results, true).as_deref(), Some("10 of 100 visits broke off"));
     }
 
@@ -154,7 +154,7 @@ mod tests {
         assert_eq!(find(&run(&[], &[1, 0, 1, 1])), None);
         let mut results = run(&[], &[0, 0, 0, 4]);
         assert_eq!(find(&results), Some((4, 25)));
-        results.latency_us.p90 = Some(Micros::Finite(3e6));
+        results.load.latency_us.p90 = Some(Micros::Finite(3e6));
         assert_eq!(find(&results), None);
     }
 

@@ -12,8 +12,8 @@ pub fn document(report: &AuditReport, results: &RunResults) -> String {
     let mut tests: Vec<TestCase> = report.checks.iter().map(case).collect();
     tests.extend(results.verdict_case(tests.iter()));
     let mut suite = TestSuite::new(&report.name, results.junit_class("audit"), tests);
-    suite.seconds = results.seconds;
-    junit::document(&report.name, results.seconds, &[suite])
+    suite.seconds = results.info.seconds;
+    junit::document(&report.name, results.info.seconds, &[suite])
 }
 
 fn case(outcome: &Outcome) -> TestCase {

@@ -26,7 +26,7 @@ const AFTER_FAULT_SECONDS: f64 = 0.001;
 
 pub(crate) fn render(failure: &Failure, results: &RunResults, case: &Case, runner: &CaseRunner<'_>) -> String {
     let mut text = first_screen(failure, &runner.plan.name);
-    let versions = results.versions.iter().map(|fact| format!("{}: {}", fact.name, fact.value));
+    let versions = results.reproduction.versions.iter().map(|fact| format!("{}: {}", fact.name, fact.value));
     text += &section("Versions", &Vec::from_iter(versions));
     text += &format!("## Expected\n\n{}\n\n", expectation(failure.kind));
     if !failure.is_of_recorded_steps() {
@@ -36,7 +36,7 @@ pub(crate) fn render(failure: &Failure, results: &RunResults, case: &Case, runne
         text += &section("The requests and their calls", &failure.diagram_text());
     }
     text += &section("Conditions", &failure.cause());
-    let mut faults = Vec::from_iter(&results.faults);
+    let mut faults = Vec::from_iter(&results.scope.faults);
     faults.sort_by(|a, b| a.start.total_cmp(&b.start));
     let latest = &faults[faults.len().saturating_sub(MAX_FAULTS)..];
     text += &section("The last faults", &Vec::from_iter(latest.iter().copied().flat_map(describe)));

@@ -23,13 +23,13 @@ const PROBE_LAG_SECONDS: f64 = 3.0;
 
 /// Gives a run its failovers and outages.
 pub(super) fn read(run: &mut SearchRun, plan: &BasePlan, results: &RunResults, folder: &Folder) {
-    let faults = Vec::from_iter(results.faults.iter().filter(|fault| fault.proven && !fault.nodes.is_empty()));
+    let faults = Vec::from_iter(results.scope.faults.iter().filter(|fault| fault.proven && !fault.nodes.is_empty()));
     if faults.is_empty() || plan.nodes.count < 2 {
         return;
     }
     let history = History::open(folder.path()).unwrap_or_default();
     let requests = history.iter().filter_map(|operation| SentRequest::from_operation(&operation, plan)).collect();
-    let observed = ObservedRun { faults, leaders: &results.leaders, requests };
+    let observed = ObservedRun { faults, leaders: &results.performance.leaders, requests };
     for fault in &observed.faults {
         let drawn = (fault.id as usize).checked_sub(1).and_then(|index| run.case.faults.get(index));
         if let Some(drawn) = drawn.filter(|drawn| drawn.is_outage() && observed.is_alone(fault)) {
@@ -37,7 +37,7 @@ pub(super) fn read(run: &mut SearchRun, plan: &BasePlan, results: &RunResults, f
             run.effects.outages.push(Outage { kind: drawn.kind, takeover: observed.takeover(fault), catch_up_ms });
         }
     }
-    let changes = results.leaders.windows(2).filter(|pair| observed.is_failover(&pair[0], &pair[1]));
+    let changes = results.performance.leaders.windows(2).filter(|pair| observed.is_failover(&pair[0], &pair[1]));
     let takeovers = run.effects.outages.iter().filter(|outage| outage.has_failover());
     run.effects.failovers = changes.count().max(takeovers.count());
 }

@@ -53,9 +53,9 @@ pub(super) fn check(run: &mut SearchRun, plan: &BasePlan, results: &RunResults, 
 
 fn after_faults(results: &RunResults, case: &Case, load_end: f64) -> impl Iterator<Item = MeasuredRecovery> {
     let is_noisy = is_noisy(case);
-    results.faults.iter().filter_map(move |fault| {
+    results.scope.faults.iter().filter_map(move |fault| {
         let recovery = fault.recovery.as_ref()?;
-        let group = results.faults.iter().filter(|other| recovery.shared_by.contains(&other.id));
+        let group = results.scope.faults.iter().filter(|other| recovery.shared_by.contains(&other.id));
         let healed = group.map(|other| other.end).fold(fault.end, f64::max);
         let recovered = match recovery.state {
             RecoveryState::Recovered => recovery.start + recovery.seconds?,
@@ -68,8 +68,13 @@ fn after_faults(results: &RunResults, case: &Case, load_end: f64) -> impl Iterat
 }
 
 fn after_overload(results: &RunResults, case: &Case, load_end: f64) -> Option<MeasuredRecovery> {
-    let overload =
-        results.stress.as_ref()?.overload.as_ref().filter(|_| results.faults.is_empty() && !is_noisy(case))?;
+    let overload = results
+        .performance
+        .stress
+        .as_ref()?
+        .overload
+        .as_ref()
+        .filter(|_| results.scope.faults.is_empty() && !is_noisy(case))?;
     let seconds = match overload.recovery {
         Some(RecoveryState::NotRecovered) => load_end - HOLD_SECONDS - overload.end,
         _ => overload.recovery_seconds?,
@@ -94,7 +99,7 @@ mod tests {
         let seconds = Some(recovered_at - 1.0);
         let recovery = Recovery { state: RecoveryState::Recovered, start: 1.0, seconds, ..Default::default() };
         let mut results = RunResults::default();
-        results.faults.push(Fault { start: 1.0, end: 9.0, recovery: Some(recovery), ..Default::default() });
+        results.scope.faults.push(Fault { start: 1.0, end: 9.0, recovery: Some(recovery), ..Default::default() });
         let mut run = passed_run();
         check(&mut run, &cluster(plan), &results, &RunRecord::default());
         run

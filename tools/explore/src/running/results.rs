@@ -22,19 +22,19 @@ use crate::search_run::{Outcome, SearchRun};
 use crate::space::BasePlan;
 
 pub(super) fn read_run(run: &mut SearchRun, plan: &BasePlan, folder: &Folder) {
-    let has_outcome = |results: &RunResults| !results.cut_short || results.verdict == Verdict::Invalid;
+    let has_outcome = |results: &RunResults| !results.scope.cut_short || results.verdict == Verdict::Invalid;
     let Some(results) = folder.read_json("results.json").filter(has_outcome) else { return };
     let record: RunRecord = folder.read_json("run.json").unwrap_or_default();
     run.work.load_ms = record.load_start_ns.map_or(0, |_| record.load_length_ns / 1_000_000);
-    run.work.operations = results.operations.answered;
-    run.work.latency_us = results.service_us.p50.and_then(|median| median.finite()).unwrap_or_default();
+    run.work.operations = results.load.operations.answered;
+    run.work.latency_us = results.load.service_us.p50.and_then(|median| median.finite()).unwrap_or_default();
     run.work.cost = folder.read_json(RunCost::FILE).unwrap_or_default();
     run.effects.has_compared_replicas = results.checks.iter().any(|check| check.model == report::checks::REPLICAS);
     run.effects.moves = folder.read_lines(MoveRecord::FILE);
     let has_moves = run.case.has_moves();
     // A kill of a node that another fault holds down has no evidence. Without a load, every fault counts as before it.
     let load_start_ns = record.load_start_ns.unwrap_or(u64::MAX);
-    for fault in results.faults.iter().filter(|fault| fault.proven && !fault.evidence.is_empty()) {
+    for fault in results.scope.faults.iter().filter(|fault| fault.proven && !fault.evidence.is_empty()) {
         if let Some(drawn) = (fault.id as usize).checked_sub(1).and_then(|index| run.case.faults.get_mut(index)) {
             drawn.began_ms = Some(ms_of_load(fault.start, load_start_ns));
             if has_moves {
@@ -97,7 +97,7 @@ fn has_only_open_tests(results: &RunResults) -> bool {
 fn reasons_of_ledger(results: &RunResults) -> usize {
     let kinds = [UntestedKind::UnjudgedWrite, UntestedKind::CutRecording];
     let suspects = results.checks.iter().filter(|check| check.model == ApiRecord::SUSPECTS_CHECK).count();
-    suspects + results.untested.open().filter(|entry| kinds.contains(&entry.kind)).count()
+    suspects + results.scope.untested.open().filter(|entry| kinds.contains(&entry.kind)).count()
 }
 
 /// Then it has had nothing to compare, and each of its tests has its end all the same.

@@ -46,8 +46,8 @@ pub(super) fn collect(
         );
     } else if stays_degraded(results, load_end)
         && !may_be_failing_over(&run.case, results, load_end)
-        && !is_catching_up(&results.series, load_end)
-        && !only_dead_connections_fail(&operations(), &results.faults, &plan.nodes.names, load_end)
+        && !is_catching_up(&results.performance.series, load_end)
+        && !only_dead_connections_fail(&operations(), &results.scope.faults, &plan.nodes.names, load_end)
     {
         warnings.insert(SLOW_RECOVERY.into());
     }
@@ -55,7 +55,7 @@ pub(super) fn collect(
     let usual_wait = plan.settle_ms_of(&run.case) as f64 / 1e3 + load_start;
     if let Some(limit) = plan.times.plain_recovery_timeout
         && run.outcome == Outcome::Passed
-        && !results.faults.is_empty()
+        && !results.scope.faults.is_empty()
         && !warnings.contains(ALLOWED_LOSS)
         && Time(end.ended_ns).seconds() > load_end + usual_wait + limit.as_secs_f64()
     {
@@ -100,14 +100,15 @@ fn is_down(run: &SearchRun) -> bool {
 /// Whether the load has ended in an outage, or long after a heal that brought no recovery.
 fn stays_degraded(results: &RunResults, load_end: f64) -> bool {
     let is_reported = results.findings.iter().any(|finding| finding.kind == FindingKind::SlowRecovery);
-    let watched = load_end - results.faults.iter().map(|fault| fault.end).fold(0.0, f64::max);
-    let recoveries = results.faults.iter().filter_map(|fault| fault.recovery.as_ref());
+    let watched = load_end - results.scope.faults.iter().map(|fault| fault.end).fold(0.0, f64::max);
+    let recoveries = results.scope.faults.iter().filter_map(|fault| fault.recovery.as_ref());
     let mut missed = recoveries.filter(|recovery| recovery.state == RecoveryState::NotRecovered);
     is_reported && (watched >= MIN_WATCHED_SECONDS || missed.any(|recovery| recovery.longest_gap_seconds >= watched))
 }
 
 fn may_be_failing_over(case: &Case, results: &RunResults, load_end: f64) -> bool {
-    let is_recent = |ms: u64| results.faults.iter().any(|it| load_end - it.end < ms as f64 / 1e3 + MIN_WATCHED_SECONDS);
+    let is_recent =
+        |ms: u64| results.scope.faults.iter().any(|it| load_end - it.end < ms as f64 / 1e3 + MIN_WATCHED_SECONDS);
     !case.has_moves() && case.failover_ms().is_some_and(is_recent)
 }
 
@@ -154,7 +155,7 @@ mod tests {
         };
         let mut results = RunResults::default();
         results.findings.extend(findings.iter().copied().map(Finding::new));
-        results.faults.push(Fault { start: 1.0, end: 9.0, recovery: Some(recovery), ..Default::default() });
+        results.scope.faults.push(Fault { start: 1.0, end: 9.0, recovery: Some(recovery), ..Default::default() });
         let record = RunRecord { load_length_ns: 12_000_000_000, ..RunRecord::default() };
         let mut end = EndRecord::default();
         end.ended_ns = (12 + waited_seconds) * 1_000_000_000;
@@ -172,7 +173,7 @@ mod tests {
     fn slow_requests_right_after_a_heal_are_no_missed_recovery() {
         let mut results = RunResults::default();
         results.findings.push(Finding::new(FindingKind::SlowRecovery));
-        results.faults.push(Fault { end: 9.0, ..Default::default() });
+        results.scope.faults.push(Fault { end: 9.0, ..Default::default() });
         assert_eq!([10.0, 12.0].map(|load_end| stays_degraded(&results, load_end)), [false, true]);
     }
 

@@ -40,8 +40,9 @@ fn timeline_links(site: Site<'_>, run: &IndexedRun) -> Markup {
         return Markup::default();
     };
     let link = |step: u32| {
-        let at =
-            ((results.load_start + results.load_seconds * f64::from(step) / f64::from(LINKS)) * 10.0).round() / 10.0;
+        let at = ((results.load.load_start + results.load.load_seconds * f64::from(step) / f64::from(LINKS)) * 10.0)
+            .round()
+            / 10.0;
         markup!("<a href=\"{0}?q={1}#t={1}\">{1} s</a>", site.href(&format!("timeline/{}", run.run)), at)
     };
     choices((0..=LINKS).map(link))

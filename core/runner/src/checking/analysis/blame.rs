@@ -7,7 +7,7 @@ use std::time::Duration;
 use base::Time;
 use history::Outcome;
 use history::event::Value;
-use report::{BlamedRequest, Finding, FindingCategory, FindingKind, RunResults};
+use report::{BlamedRequest, Finding, FindingCategory, FindingKind};
 
 use super::StoredRun;
 use super::timeline::Witness;
@@ -37,9 +37,9 @@ pub(super) struct ClientOperation {
 
 impl StoredRun {
     /// `witnesses` has an entry for each of the first findings.
-    pub(super) fn blame_requests(&self, results: &mut RunResults, witnesses: &[Witness]) {
-        results.findings.iter_mut().for_each(|finding| _ = self.blame_broken_call(finding));
-        let failures = results.findings.iter_mut().enumerate().filter(|(_, finding)| finding.is_failure());
+    pub(super) fn blame_requests(&self, findings: &mut [Finding], witnesses: &[Witness]) {
+        findings.iter_mut().for_each(|finding| _ = self.blame_broken_call(finding));
+        let failures = findings.iter_mut().enumerate().filter(|(_, finding)| finding.is_failure());
         for (index, finding) in failures.filter(|(_, finding)| finding.requests.is_empty()) {
             let mut blamed = witnesses.get(index).cloned().unwrap_or_else(|| self.operations_at(finding));
             blamed.sort_unstable();

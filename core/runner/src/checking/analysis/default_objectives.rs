@@ -43,7 +43,7 @@ impl StoredRun {
         // A script provokes errors on purpose, and judges them itself. Moves skip the operations of calm times.
         let is_meaningless = self.plan.system.driver_properties().has_script || !self.plan.schedule.moves.is_empty();
         let has_other_reason =
-            results.verdict == Verdict::Invalid || results.reasons.len() > results.untested.open().count();
+            results.verdict == Verdict::Invalid || results.reasons.len() > results.scope.untested.open().count();
         if is_bounded || is_meaningless || (results.exit_code != 0 && has_other_reason) {
             return;
         }
@@ -97,7 +97,7 @@ impl StoredRun {
     /// other node has not.
     fn standbys(&self, operations: impl Iterator<Item = (usize, Operation)>) -> BTreeSet<(usize, NodeId)> {
         // In a scenario every error status is a refusal, so a broken replica would look like a standby.
-        if self.plan.generator.sessions().is_some() {
+        if self.plan.load.generator.sessions().is_some() {
             return BTreeSet::new();
         }
         let is_write = |operation: &Operation| operation.request.function.is_mutation();

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use base::Time;
 use calls::CallProtocol;
-use report::{BlamedRequest, RunResults, SequenceDiagram};
+use report::{BlamedRequest, Finding, SequenceDiagram};
 
 use self::origins::CallContext;
 pub(super) use self::rows::fault_title;
@@ -32,9 +32,8 @@ const MAX_DIAGRAMS: usize = 20;
 
 impl StoredRun {
     /// Returns what they were made from.
-    pub(super) fn add_diagrams(&self, results: &mut RunResults) -> Option<RecordedTraffic<'_>> {
-        let failures =
-            Vec::from_iter(results.findings.iter_mut().filter(|it| it.is_failure() && !it.requests.is_empty()));
+    pub(super) fn add_diagrams(&self, findings: &mut [Finding]) -> Option<RecordedTraffic<'_>> {
+        let failures = Vec::from_iter(findings.iter_mut().filter(|it| it.is_failure() && !it.requests.is_empty()));
         if failures.is_empty() {
             return None;
         }

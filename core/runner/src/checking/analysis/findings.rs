@@ -1,15 +1,12 @@
 //! Collects the findings of a run.
 
-use std::collections::BTreeMap;
-
-use report::{Check, Finding, FindingKind, Problem, RecoveryState, RunResults, Severity, Verdict, checks};
+use report::{Check, Finding, FindingKind, RecoveryState, RunResults, Severity, Verdict, checks};
 
 use super::{CheckedModel, LostWrites, StoredRun, cut_short};
 use crate::run_folder::record::{NODE_FINDINGS_FILE, NodeProblem};
 
 impl StoredRun {
-    /// Puts the lost writes before the anomalies, and the other findings after them. Then writes the
-    /// problems as text.
+    /// Puts the lost writes before the anomalies, and the other findings after them.
     pub(super) fn add_findings(&self, results: &mut RunResults, lost: &LostWrites, of_evidence: Vec<Finding>) {
         let mut loss = lost.finding();
         if let Some(loss) = &mut loss
@@ -22,12 +19,11 @@ impl StoredRun {
         results.findings.extend(self.node_findings());
         // A run that was stopped early says nothing about recovery.
         if self.record.complete && self.record.stopped_ns.is_none() {
-            results.findings.extend(results.faults.iter().filter_map(slow_recovery));
+            results.findings.extend(results.scope.faults.iter().filter_map(slow_recovery));
         }
         if !self.plan.checks.shows_logs {
             results.findings.iter_mut().for_each(Finding::remove_quotes);
         }
-        results.problems = problems(results);
     }
 
     /// Why a model is undecided; empty if it is decided.
@@ -93,23 +89,4 @@ fn slow_recovery(fault: &report::Fault) -> Option<Finding> {
         .with_evidence([format!("watched from {:.1} s to the end of the load", fault.start)]);
     finding.severity = Severity::Major;
     Some(finding)
-}
-
-fn problems(results: &RunResults) -> Vec<Problem> {
-    let repeat = results.repeat.first().map(|command| command.command.clone()).unwrap_or_default();
-    let mut counts = BTreeMap::<String, usize>::new();
-    let with_id = |problem: Problem| {
-        let slug = slug(&problem.title);
-        let count = counts.entry(slug.clone()).or_default();
-        *count += 1;
-        let id = if *count == 1 { slug } else { format!("{slug}-{count}") };
-        Problem { id, repeat: repeat.clone(), ..problem }
-    };
-    results.findings.iter().filter(|finding| finding.is_problem()).map(Finding::to_problem).map(with_id).collect()
-}
-
-/// Turns a title into a stable id: its words, joined by hyphens.
-fn slug(title: &str) -> String {
-    let words = title.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
-    words.map(str::to_ascii_lowercase).collect::<Vec<_>>().join("-")
 }

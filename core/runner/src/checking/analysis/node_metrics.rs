@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use base::Time;
-use report::{NodeMetric, RunResults};
+use report::NodeMetric;
 
 use crate::run_folder::folder::Folder;
 use crate::run_folder::scrapes::{FILE, FORMAT, ScrapeOutcome, ScrapeRecord, ScrapedValue, ScrapesHeader};
@@ -14,13 +14,14 @@ const MAX_POINTS: usize = 1000;
 /// A second of the run with its value; `None` is a gap.
 type MetricPoint = (f64, Option<f64>);
 
-pub(super) fn add(results: &mut RunResults, folder: &Folder) {
+/// The series of a run. Those that are missing or incomplete are explained in `notes`.
+pub(super) fn read(folder: &Folder, notes: &mut Vec<String>) -> Vec<NodeMetric> {
     let text = std::fs::read_to_string(folder.file(FILE)).unwrap_or_default();
     let mut lines = text.lines();
-    let Some(first) = lines.next() else { return };
+    let Some(first) = lines.next() else { return Vec::new() };
     let Ok(ScrapesHeader { format: FORMAT, series }) = serde_json::from_str(first) else {
-        results.notes.push(format!("`{FILE}` is damaged, or from a newer assize"));
-        return;
+        notes.push(format!("`{FILE}` is damaged, or from a newer assize"));
+        return Vec::new();
     };
     let mut records: Vec<ScrapeRecord> = lines.filter_map(|line| serde_json::from_str(line).ok()).collect();
     records.sort_by_key(|record| record.at_ns);
@@ -28,11 +29,12 @@ pub(super) fn add(results: &mut RunResults, folder: &Folder) {
     for record in &records {
         by_node.entry(&record.node).or_default().push(record);
     }
-    results.notes.extend(by_node.values().filter_map(|records| unread_note(records)));
-    results.notes.extend(skipped_note(&by_node));
+    notes.extend(by_node.values().filter_map(|records| unread_note(records)));
+    notes.extend(skipped_note(&by_node));
+    let mut metrics = Vec::new();
     for (index, name) in series.iter().enumerate() {
         let values = Vec::from_iter(records.iter().filter_map(|record| value(record, index)));
-        results.notes.extend(missing_note(name, &values));
+        notes.extend(missing_note(name, &values));
         let mut metric = NodeMetric::default();
         metric.series.clone_from(name);
         metric.is_rate = values.iter().any(|value| matches!(value, ScrapedValue::Counter(_)));
@@ -43,9 +45,10 @@ pub(super) fn add(results: &mut RunResults, folder: &Folder) {
             }
         }
         if !metric.nodes.is_empty() {
-            results.node_metrics.push(metric);
+            metrics.push(metric);
         }
     }
+    metrics
 }
 
 fn value(record: &ScrapeRecord, index: usize) -> Option<&ScrapedValue> {

@@ -7,7 +7,7 @@ use std::ops::Range;
 use history::event::{EventKind, Events};
 use history::{ErrorKind, History, Operation, Phase};
 use measure::{ErrorBar, Measurement, Objective, ObjectiveInputs, ObjectiveResult, ScenarioMetrics, Span, StepMetrics};
-use report::{RunResults, Scenario, Step};
+use report::{LoadBreakdown, Scenario, Step};
 use workload::StepName;
 use workload::scenario::{FIRST_MARK, LAST_MARK, Sessions};
 
@@ -66,16 +66,16 @@ impl<'a> StepStats<'a> {
     }
 
     /// Adds the statistics to the results.
-    pub(crate) fn add_to(&self, results: &mut RunResults) {
+    pub(crate) fn add_to(&self, breakdown: &mut LoadBreakdown) {
         let step = |(key, metrics): (&u32, _)| {
             let StepName { scenario, step, .. } = &self.names[*key as usize];
             Step::measured(scenario, step, metrics)
         };
-        results.steps = self.steps.iter().map(step).collect();
+        breakdown.steps = self.steps.iter().map(step).collect();
         let answered =
-            results.steps.iter().zip(self.steps.values()).filter_map(|(step, it)| step.answered(&it.latency));
-        results.answered_steps = answered.collect();
-        results.scenarios = self.scenarios.iter().map(|(name, metrics)| Scenario::measured(name, metrics)).collect();
+            breakdown.steps.iter().zip(self.steps.values()).filter_map(|(step, it)| step.answered(&it.latency));
+        breakdown.answered_steps = answered.collect();
+        breakdown.scenarios = self.scenarios.iter().map(|(name, metrics)| Scenario::measured(name, metrics)).collect();
     }
 
     /// Evaluates the objectives of individual steps.

@@ -1,8 +1,7 @@
 //! Says what happened in each failure, in the names of the user's own requests and services.
 //!
 //! 1. `selection` chooses the requests that show the failure, and `requests` names them.
-//! 2. `symptom` says what was wrong, with `anomalies` for the counterexamples of checkers, whose
-//!    data `anomaly_facts` collects.
+//! 2. `symptom` says what was wrong, with `anomalies` for the counterexamples of checkers.
 //! 3. `circumstances` chooses the faults that bear on them, and `fault_phrases` words those.
 //! 4. `overview` draws both.
 //!
@@ -12,9 +11,9 @@
 use std::collections::BTreeSet;
 
 use base::Time;
+use check::{AnomalyFacts, AnomalyType};
 use report::{Finding, FindingKind, FindingSummary, RunResults};
 
-use self::anomaly_facts::AnomalyFacts;
 use self::requests::{NamedRequest, RequestNamer};
 use super::StoredRun;
 use super::diagram::{LabelledCall, RecordedTraffic};
@@ -23,7 +22,6 @@ use crate::run_folder::fault_facts::FaultFactsById;
 use crate::run_folder::record::{AdminRecord, FaultRecord};
 
 mod anomalies;
-mod anomaly_facts;
 mod circumstances;
 mod fault_phrases;
 mod overview;
@@ -41,6 +39,10 @@ struct FailureFacts<'r> {
     finding: &'r Finding,
     /// Empty unless it is an anomaly.
     anomaly: AnomalyFacts,
+    /// The checker's explanation of the anomaly.
+    story: &'r [String],
+    /// Whether it is about the records of logs.
+    is_of_logs: bool,
     /// How many acknowledged writes the run has lost, if any.
     loss: Option<&'r str>,
     /// In order of sending.
@@ -73,11 +75,10 @@ impl StoredRun {
         }
         let names = ServiceNames::from_deployment(self.plan.system.info()).with_only_server();
         let namer = RequestNamer::from_run(self);
-        let mut anomalies = check.into_iter().flat_map(|check| (0..check.anomalies.len()).map(move |at| (check, at)));
-        let mut spans = results.whole_timeline.problem_spans.iter();
+        let mut anomalies = check.into_iter().flat_map(|check| &check.anomalies);
+        let mut spans = results.trace.whole_timeline.problem_spans.iter();
         let loss = results.findings.iter().find(|it| it.kind == FindingKind::LostWrites);
         let loss = loss.and_then(|finding| finding.field("count")).map(String::from);
-        let without_anomaly = || AnomalyFacts { is_of_logs: self.checker.is_of_logs(), ..AnomalyFacts::default() };
         let mut signatures = BTreeSet::new();
         for finding in &mut results.findings {
             let anomaly = if matches!(finding.kind, FindingKind::Anomaly(_)) { anomalies.next() } else { None };
@@ -90,15 +91,18 @@ impl StoredRun {
             let requests = selection::requests(self, &namer, finding, &calls);
             let facts = FailureFacts {
                 finding,
-                anomaly: anomaly
-                    .map_or_else(without_anomaly, |(check, index)| AnomalyFacts::collect(self, check, index)),
+                anomaly: anomaly.map(|anomaly| anomaly.facts.clone()).unwrap_or_default(),
+                story: anomaly.map_or(&[], |anomaly| &anomaly.story),
+                // The runner itself finds corrupt values, and explains them alike for all objects.
+                is_of_logs: self.checker.is_of_logs()
+                    && finding.kind != FindingKind::Anomaly(AnomalyType::CorruptValue),
                 loss: loss.as_deref(),
                 span: selection::span(finding, &requests, on_timeline, self.plan.load.client.timeout),
                 requests,
                 calls,
                 faults: &self.faults,
                 fault_facts: &self.fault_facts,
-                slow_faults: selection::slow_faults(self, finding, &results.faults),
+                slow_faults: selection::slow_faults(self, finding, &results.scope.faults),
                 has_trials: self.plan.system.driver_properties().has_script && self.plan.schedule.faults.is_empty(),
                 has_moves: !self.plan.schedule.moves.is_empty(),
                 admin: &self.admin,

@@ -50,17 +50,17 @@ impl StoredRun {
         let evidence = problems_of.keys().copied().filter(|index| *index < starts.len()).take(MAX_NEAR);
         let mut rows = Vec::from_iter(evidence.map(with_problems));
         let (tests, mut lines) = (self.test_rows(), self.output_rows(&mut timeline));
-        for (index, finding) in results.problem_findings().iter().enumerate() {
+        for (index, finding) in results.problem_findings().enumerate() {
             mark_quoted_lines(&mut lines, finding, index);
             let marked = rows.iter().chain(&lines).filter(|row| row.problems.contains(&index));
             let span = marked.map(|row| row.span).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
             timeline.problem_spans.push(span.or(finding.at.map(|at| (at, at))));
         }
         let spans =
-            timeline.problem_spans.iter().flatten().copied().chain(results.cause.as_ref().and_then(|it| it.jump));
+            timeline.problem_spans.iter().flatten().copied().chain(results.trace.cause.as_ref().and_then(|it| it.jump));
         let mut moments = Vec::from_iter(spans.flat_map(|(from, to)| [from, to]).chain(focus));
         if moments.is_empty() {
-            moments.extend(results.faults.iter().map(|fault| fault.start).chain([self.load_start().seconds()]));
+            moments.extend(results.scope.faults.iter().map(|fault| fault.start).chain([self.load_start().seconds()]));
         }
         moments.sort_by(f64::total_cmp);
         let near = if results.exit_code == 0 && focus.is_none() { MAX_NEAR_IF_PASSED } else { MAX_NEAR };
@@ -75,11 +75,11 @@ impl StoredRun {
             rows.extend(all.into_iter().enumerate().filter(is_kept).map(|(_, row)| row));
         }
         timeline.omitted = (total - rows.len()) as u64;
-        rows.extend(self.control_rows(results));
+        rows.extend(self.control_rows(&results.performance.leaders));
         rows.iter_mut().for_each(|row| (row.text, row.key) = (shortened(&row.text), shortened(&row.key)));
         rows.sort_by(|a, b| a.span.0.total_cmp(&b.span.0));
         timeline.rows = rows;
-        (results.timeline, results.whole_timeline) = (around_first_problem(&timeline), timeline);
+        (results.trace.timeline, results.trace.whole_timeline) = (around_first_problem(&timeline), timeline);
     }
 
     /// When each operation began, and a function that makes its row.
@@ -196,7 +196,7 @@ impl StoredRun {
     }
 
     /// The faults, restarts, leaders and operators' actions.
-    fn control_rows(&self, results: &RunResults) -> Vec<TimelineRow> {
+    fn control_rows(&self, leaders: &[report::Leader]) -> Vec<TimelineRow> {
         let on = |nodes: &str, mut row: TimelineRow| {
             row.nodes = nodes.into();
             row
@@ -218,7 +218,7 @@ impl StoredRun {
                 ));
             }
         }
-        for report::Leader { at, node, term } in results.leaders.iter().take(MAX_SAMPLED) {
+        for report::Leader { at, node, term } in leaders.iter().take(MAX_SAMPLED) {
             rows.push(on(node, TimelineRow::new(RowKind::Leader, (*at, *at), node, format!("leads, epoch {term}"))));
         }
         for done in &self.admin {

@@ -8,14 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use base::Time;
-use check::{Anomaly, AnomalyKind, Report, Verdict};
+use check::{Anomaly, AnomalyLocation, AnomalyType, Report, Verdict};
 use history::event::{EventKind, EventPair, Events};
 use history::{Columns, ErrorKind, History, Operation, Outcome};
 
 use crate::checking::evidence::answers::{error_text, found_nothing, node, possibly_misread_keys};
-
-/// The name of the anomaly.
-const TITLE: &str = "corrupt value";
 
 /// One defect usually damages many keys alike, so only the first few are shown.
 const MAX_ANOMALIES: usize = 3;
@@ -107,12 +104,10 @@ fn register_anomaly(history: &History, reads: &[usize], descriptions: &Descripti
     }
     let witness = write.into_iter().chain([reads[0]]);
     Anomaly {
-        kind: AnomalyKind::Object(TITLE),
-        title: format!("{TITLE}, key {}", history.key_name(read.request.key)),
         story,
         operations: witness.clone().map(|at| columns.get(at)).collect(),
         indices: witness.map(|at| at as u32).collect(),
-        drawing: None,
+        ..Anomaly::new(AnomalyType::CorruptValue, AnomalyLocation::Key(history.key_name(read.request.key)))
     }
 }
 
@@ -127,12 +122,10 @@ fn object_anomaly(events: &Events) -> Option<Anomaly> {
     let description = error_text(read.error(), ErrorKind::ForeignValue)?;
     let sent = Time(read.invoke.time()?);
     Some(Anomaly {
-        kind: AnomalyKind::Object(TITLE),
-        title: TITLE.into(),
         story: vec![format!("{} answered a {function} at {sent}: {description}.", node(&read)?), FOREIGN.into()],
-        operations: Vec::new(),
         indices: vec![index as u32],
         drawing: Some(String::new()),
+        ..Anomaly::new(AnomalyType::CorruptValue, AnomalyLocation::WholeHistory)
     })
 }
 

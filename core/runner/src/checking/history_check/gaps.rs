@@ -1,5 +1,5 @@
-//! The kinds of the reasons for which a history proves too little. A checker's verdict is a released
-//! type that has only a sentence.
+//! The findings that say why a history proves too little: a mistake in the plan, malformed responses,
+//! or functions that never succeeded.
 
 use std::collections::BTreeSet;
 

@@ -137,14 +137,6 @@ impl HistoryChecker {
         }
     }
 
-    /// The lines that are added to the first counterexample of an object.
-    pub(crate) fn hints(&self, events: &Events) -> Vec<String> {
-        self.hint_at_empty_reads(events)
-            .into_iter()
-            .chain(self.hint_at_old_data(self.unwritten_objects(events)))
-            .collect()
-    }
-
     fn hint_at_empty_reads(&self, events: &Events) -> Option<String> {
         if !self.checks(SCENARIO) {
             return None;

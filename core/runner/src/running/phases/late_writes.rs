@@ -119,7 +119,7 @@ impl PhaseRunner<'_> {
             if anomalies.is_empty() {
                 return has_losses == Some(true);
             }
-            anomalies.iter().any(|anomaly| may_be_lag(anomaly.anomaly_type()))
+            anomalies.iter().any(|anomaly| may_be_lag(anomaly.kind))
         };
         if self.checker.workload.is_none() {
             let history = self.register_history(trial)?;

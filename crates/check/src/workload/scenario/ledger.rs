@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use check_report::Anomaly;
-use check_types::AnomalyType;
+use check_types::{AnomalyLocation, AnomalyType};
 use history::event::Value;
 
 use super::AUDIT_HINT;
@@ -66,10 +66,12 @@ pub(super) fn decide(operations: &[StepOperation<'_>]) -> LedgerReport {
         }
     }
     for ((object, name), account) in &accounts {
-        let name = if *object == "stock" { format!("item {name}") } else { format!("account {name}") };
-        match account.contradiction(*object == "stock", &name) {
+        let is_stock = *object == "stock";
+        let location =
+            if is_stock { AnomalyLocation::Item(name.clone()) } else { AnomalyLocation::Account(name.clone()) };
+        match account.contradiction(is_stock, location.clone()) {
             Some(found) => ledger.found.push(found),
-            None => ledger.undecided.extend(account.undecided_reason(&name)),
+            None => ledger.undecided.extend(account.undecided_reason(&location)),
         }
     }
     if ledger.found.is_empty() {
@@ -137,10 +139,10 @@ fn show(amount: Amount) -> String {
 }
 
 impl<'a> Account<'a> {
-    fn contradiction(&self, is_stock: bool, name: &str) -> Option<Anomaly> {
+    fn contradiction(&self, is_stock: bool, location: AnomalyLocation) -> Option<Anomaly> {
         let bounds = AccountBounds::from_account(self);
         if is_stock && let Some(explanation) = stock::oversold(self, &bounds) {
-            return Some(explanation.into_anomaly(AnomalyType::Oversold, name));
+            return Some(explanation.into_anomaly(AnomalyType::Oversold, location));
         }
         if let Some(mismatch) = bounds.first_mismatch() {
             let kind = match (is_stock, mismatch.gap > 0) {
@@ -149,10 +151,10 @@ impl<'a> Account<'a> {
                 (false, true) => AnomalyType::MoneyMade,
                 (false, false) => AnomalyType::MoneyLost,
             };
-            return Some(explain::mismatch(self, &mismatch).into_anomaly(kind, name));
+            return Some(explain::mismatch(self, &mismatch).into_anomaly(kind, location));
         }
         if is_stock && let Some(explanation) = stock::negative_read(self, &bounds) {
-            return Some(explanation.into_anomaly(AnomalyType::Oversold, name));
+            return Some(explanation.into_anomaly(AnomalyType::Oversold, location));
         }
         None
     }
@@ -163,7 +165,7 @@ impl<'a> Account<'a> {
     }
 
     /// Why the account is undecided: some changes are not enclosed by two reads.
-    fn undecided_reason(&self, name: &str) -> Option<String> {
+    fn undecided_reason(&self, location: &AnomalyLocation) -> Option<String> {
         let acknowledged = || self.changes.iter().filter(|change| change.ok);
         let first = acknowledged().map(|change| change.step.sent).min()?;
         let last = acknowledged().map(|change| change.step.done).max()?;
@@ -175,6 +177,6 @@ impl<'a> Account<'a> {
             (true, false) => "after its last change",
             (false, false) => "before and after its changes",
         };
-        Some(format!("nobody knows what {name} held {what}; {AUDIT_HINT}"))
+        Some(format!("nobody knows what {location} held {what}; {AUDIT_HINT}"))
     }
 }

@@ -2,10 +2,10 @@
 //! only if the recorded answers bear it out. The others get their requests and the checker's conclusion.
 
 use base::units::show_duration;
+use check::WrongField;
 use report::{AnomalyType, FindingKind, capitalize};
 
 use super::FailureFacts;
-use super::anomaly_facts::WrongField;
 use super::requests::{NamedRequest, RequestAnswer};
 use super::symptom::MAX_DETAILS;
 use super::wording::{listed, quoted, shortened, times, with_clients, with_short_lists};
@@ -30,7 +30,7 @@ pub(super) fn describe(facts: &FailureFacts<'_>, anomaly: AnomalyType) -> String
     let name = facts.finding.field("anomaly").unwrap_or(anomaly.title());
     let labels = listed(facts.last_requests().iter().map(NamedRequest::label));
     let own_sentence = match anomaly {
-        _ if facts.anomaly.is_of_logs => Some(of_logs(facts, anomaly, name)),
+        _ if facts.is_of_logs => Some(of_logs(facts, anomaly, name)),
         Duplicate => repeated_write(facts),
         IsolationAnomaly => Some(of_transactions(facts, name)),
         Oversold | StockTooHigh | StockTooLow | MoneyMade | MoneyLost | CounterTooLow | CounterTooHigh | WrongSum
@@ -46,7 +46,7 @@ pub(super) fn describe(facts: &FailureFacts<'_>, anomaly: AnomalyType) -> String
             let difference = difference_of_states(facts).unwrap_or_else(|| location.into());
             Some(format!("{}, but {difference}", facts.last_exchanges()))
         }
-        _ if facts.anomaly.names_requests => Some(location.into()),
+        _ if facts.anomaly.requests.names_requests => Some(location.into()),
         _ if API_ANOMALIES.contains(&anomaly) => Some(format!("{}, but {location}", facts.last_exchanges())),
         _ => missed_write(facts),
     };
@@ -55,22 +55,22 @@ pub(super) fn describe(facts: &FailureFacts<'_>, anomaly: AnomalyType) -> String
 }
 
 pub(super) fn details(facts: &FailureFacts<'_>, anomaly: AnomalyType) -> Vec<String> {
-    let lines = facts.anomaly.lines.iter();
     let state = &facts.anomaly.custom.state;
     match anomaly {
         AnomalyType::IsolationAnomaly => {
             // The sentence and the diagram have the transactions, so their dependencies come first.
-            let hidden = lines.len().saturating_sub(MAX_DETAILS);
-            let shorten = |line: &String| if facts.anomaly.is_cycle { with_short_lists(line) } else { line.clone() };
-            lines.skip(hidden).map(|line| with_clients(&shorten(line))).collect()
+            let hidden = facts.story.len().saturating_sub(MAX_DETAILS);
+            let is_cycle = facts.anomaly.transactions.is_some_and(|it| it.is_cycle);
+            let shorten = |line: &String| if is_cycle { with_short_lists(line) } else { line.clone() };
+            facts.story[hidden..].iter().map(|line| with_clients(&shorten(line))).collect()
         }
         AnomalyType::WrongAnswer if !state.is_empty() => vec![format!("state before: {state}")],
-        _ => lines.map(|line| with_clients(line)).collect(),
+        _ => facts.anomaly.requests.details.iter().map(|line| with_clients(line)).collect(),
     }
 }
 
 fn difference_of_states(facts: &FailureFacts<'_>) -> Option<String> {
-    let WrongField { name, seen, expected } = facts.anomaly.wrong_field.as_ref()?;
+    let WrongField { name, seen, expected } = facts.anomaly.requests.wrong_field.as_ref()?;
     let [seen, expected] = [seen, expected].map(|value| quoted(value));
     (seen != expected).then(|| format!("then {name} was {seen} instead of {expected}"))
 }
@@ -174,7 +174,8 @@ fn of_transactions(facts: &FailureFacts<'_>, name: &str) -> String {
         [] => "transactions".into(),
     };
     let sentence = format!("{subject} got results that `{}` forbids", facts.finding.check);
-    match facts.anomaly.plain_name {
+    let cycle = facts.anomaly.transactions.filter(|it| it.is_cycle);
+    match cycle.and_then(|it| it.class.in_plain_words(it.variant)) {
         Some(words) => format!("{words}: {sentence}"),
         None => format!("{sentence} (the anomaly `{name}`)"),
     }

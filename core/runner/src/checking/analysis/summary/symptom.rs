@@ -17,7 +17,7 @@ pub(super) fn describe(facts: &FailureFacts<'_>) -> String {
         return anomalies::describe(facts, anomaly);
     }
     if facts.finding.kind == FindingKind::LostWrites
-        && facts.anomaly.is_of_logs
+        && facts.is_of_logs
         && let Some((count, example)) = facts.loss.zip(facts.finding.evidence.first())
     {
         return format!("{}; in {}", anomalies::lost_records(count), example.text);

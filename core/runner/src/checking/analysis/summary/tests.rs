@@ -71,6 +71,8 @@ fn summary_of(
     summarize(FailureFacts {
         finding: &finding,
         anomaly: AnomalyFacts::default(),
+        story: &[],
+        is_of_logs: false,
         loss: None,
         requests: requests.to_vec(),
         calls: calls.iter().map(|call| LabelledCall { call, label: call.name.clone() }).collect(),
@@ -261,6 +263,8 @@ fn fault_phrase(fault: &FaultRecord, facts: Vec<FaultFacts>) -> String {
     let facts = FailureFacts {
         finding: &Finding::new(FindingKind::NoRecovery),
         anomaly: AnomalyFacts::default(),
+        story: &[],
+        is_of_logs: false,
         loss: None,
         requests: Vec::new(),
         calls: Vec::new(),

@@ -1,17 +1,18 @@
 //! Explains an anomaly of an account with the requests that can have caused it.
 
 use check_report::Anomaly;
-use check_types::AnomalyType;
+use check_types::{AnomalyLocation, AnomalyType};
 
 use super::bounds::Mismatch;
 use super::{Account, Change, Read, Step, show};
-use crate::workload::scenario::anomaly;
+use crate::workload::scenario::with_witness;
 
 const MAX_LISTED_CHANGES: usize = 5;
 
 #[derive(Default)]
 pub(super) struct Explanation<'a> {
-    pub lines: Vec<String>,
+    lines: Vec<String>,
+    conclusion: Option<String>,
     steps: Vec<&'a Step<'a>>,
 }
 
@@ -21,6 +22,12 @@ impl<'a> Explanation<'a> {
         if self.steps.iter().all(|known| known.index != step.index) {
             self.steps.push(step);
         }
+    }
+
+    /// Adds the line that says what is wrong.
+    pub fn conclude(&mut self, clause: String) {
+        self.lines.push(clause.clone());
+        self.conclusion = Some(clause);
     }
 
     pub fn add_read(&mut self, read: Read<'a>) {
@@ -44,8 +51,11 @@ impl<'a> Explanation<'a> {
         self.add_changes("these two were done at the same time, and one may have undone the other", &pair);
     }
 
-    pub fn into_anomaly(self, kind: AnomalyType, location: &str) -> Anomaly {
-        anomaly(kind, location.to_string(), self.lines, &self.steps)
+    pub fn into_anomaly(self, kind: AnomalyType, location: AnomalyLocation) -> Anomaly {
+        let mut anomaly = Anomaly::new(kind, location);
+        anomaly.story = self.lines;
+        anomaly.facts.conclusion = self.conclusion;
+        with_witness(anomaly, &self.steps)
     }
 }
 
@@ -65,7 +75,7 @@ pub(super) fn mismatch<'a>(account: &Account<'a>, mismatch: &Mismatch<'a>) -> Ex
     let mut explanation = Explanation::default();
     explanation.add_read(first);
     explanation.add_read(last);
-    explanation.lines.push(format!(
+    explanation.conclude(format!(
         "between them it changed by {}; what was done explains {limit} {}, which is {} {excess}",
         show(changed),
         show(changed - gap),

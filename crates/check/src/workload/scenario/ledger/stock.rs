@@ -30,8 +30,7 @@ pub(super) fn oversold<'a>(account: &Account<'a>, bounds: &AccountBounds<'a>) ->
     let since = if sold_before > 0 { "after that, " } else { "" };
     let available = show(total - excess);
     explanation
-        .lines
-        .push(format!("{since}there were never more than {available} to sell, and {} were sold", show(total)));
+        .conclude(format!("{since}there were never more than {available} to sell, and {} were sold", show(total)));
     explanation.add_step("the first that was sold although none was left", sale.step);
     let start = earlier_proof.map_or(0, |bound| bound.read.step.sent);
     add_rivals(&mut explanation, sale, account.changes_between(start, sale.step.done));
@@ -67,7 +66,7 @@ pub(super) fn negative_read<'a>(account: &Account<'a>, bounds: &AccountBounds<'a
     sales.retain(|change| change.amount < 0);
     let mut explanation = Explanation::default();
     explanation.add_read(negative);
-    explanation.lines.push("the stock has fallen below zero, so more was sold than there was".into());
+    explanation.conclude("the stock has fallen below zero, so more was sold than there was".into());
     explanation.add_changes("the sales before that", &sales);
     Some(explanation)
 }

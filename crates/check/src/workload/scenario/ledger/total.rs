@@ -3,12 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use check_types::AnomalyType;
+use check_types::{AnomalyLocation, AnomalyType};
 use history::ErrorKind;
 
 use super::explain::Explanation;
 use super::{Account, Amount, Change, LedgerReport, Step, StepOperation, amount, show};
-use crate::workload::scenario::ALL_ACCOUNTS;
 
 /// An account that was read before and after all its changes.
 #[derive(Clone, Copy)]
@@ -102,8 +101,8 @@ pub(super) fn check<'a>(
     }
     let suspects = transfers.iter().filter(|it| it.from.unexplained != 0 || it.to.unexplained != 0);
     let mut explanation = Explanation::default();
-    explanation.lines.push(summary);
+    explanation.conclude(summary);
     explanation
         .add_changes("these transfers may have been done by half", &Vec::from_iter(suspects.map(|it| it.change)));
-    report.found.push(explanation.into_anomaly(kind, ALL_ACCOUNTS));
+    report.found.push(explanation.into_anomaly(kind, AnomalyLocation::Other("all accounts".into())));
 }

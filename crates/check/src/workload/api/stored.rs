@@ -1,11 +1,11 @@
 //! Reads the facts of an anomaly of the workload `api` from its lines, which are all that earlier
 //! releases have recorded.
 
-use super::{AnomalyFacts, WrongField};
+use check_types::{RequestFacts, WrongField};
 
-pub(super) fn of_api(mut lines: Vec<String>) -> AnomalyFacts {
+pub(super) fn request_facts(mut lines: Vec<String>) -> RequestFacts {
     lines.retain(|line| !line.starts_with("The fault"));
-    AnomalyFacts { wrong_field: wrong_field(&lines), lines, ..AnomalyFacts::default() }
+    RequestFacts { wrong_field: wrong_field(&lines), details: lines, names_requests: false }
 }
 
 /// The lines are a heading, what was seen, and what requests without faults leave.
@@ -35,9 +35,9 @@ mod tests {
             "  with the fault: 100 (A got 200)",
             "  afterwards, without faults: 50 (A got 200)",
         ];
-        let facts = of_api(lines.map(String::from).into());
+        let facts = request_facts(lines.map(String::from).into());
         let expected = WrongField { name: "`charged` in GET /me".into(), seen: "100".into(), expected: "50".into() };
         assert_eq!(facts.wrong_field, Some(expected));
-        assert_eq!(facts.lines, [lines[0], lines[2], lines[3], lines[4]]);
+        assert_eq!(facts.details, [lines[0], lines[2], lines[3], lines[4]]);
     }
 }

@@ -1,7 +1,7 @@
 //! Recovers the kinds of signatures that earlier versions have stored as text.
 
-use crate::signature::{Signature, SignatureGroup, group_by_kind};
-use crate::{FindingKind, Problem};
+use super::Signature;
+use crate::FindingKind;
 
 impl Signature {
     /// The signature that was stored as this text. Its kind is only as exact as groups need it.
@@ -14,7 +14,7 @@ impl Signature {
             _ if text.starts_with("objective missed") => FindingKind::ObjectiveMissed,
             _ if text.starts_with("the history breaks ") => FindingKind::ModelViolated,
             _ if text.starts_with('`') && text.ends_with("does not hold") => FindingKind::CheckFailed,
-            _ => super::findings::from_title(text).kind,
+            _ => crate::stored::from_title(text).kind,
         };
         Signature { text: text.into(), kind, is_specific: is_specific(text) }
     }
@@ -28,10 +28,5 @@ pub fn with_kinds<'a>(texts: impl Iterator<Item = &'a str>, kinds: &[FindingKind
 
 /// [`Signature::is_specific`] for a signature that is only text.
 pub fn is_specific(signature: &str) -> bool {
-    signature.starts_with(Problem::FAILED_ASSERTION) || signature.starts_with("a node ") && signature.contains(": ")
-}
-
-/// [`group_by_kind`] for signatures that are only text.
-pub fn group<'a>(runs: &[Vec<&'a str>]) -> Vec<SignatureGroup<'a>> {
-    group_by_kind(&Vec::from_iter(runs.iter().map(|texts| with_kinds(texts.iter().copied(), &[]))))
+    signature.starts_with("assertion failed: ") || signature.starts_with("a node ") && signature.contains(": ")
 }

@@ -1,9 +1,13 @@
-//! Recovers findings from sentences: those that earlier versions have stored, and those in released
-//! types that cannot get further fields.
+//! Reads the findings of a stored `results.json`.
+//!
+//! The file has three lists. `findings` is the data, and `problems` and `anomalies` repeat it as text.
+//! Only `anomalies` has the pictures. Earlier versions stored just the text, so their findings are
+//! recovered from titles. No other code takes a title apart.
 
-use check_types::{AnomalyType, Class};
+use check_types::{AnomalyLocation, AnomalyType, Class};
+use serde::{Deserialize, Deserializer};
 
-use crate::{Anomaly, EvidenceLine, Finding, FindingKind, Problem, RunResults, Severity, checks};
+use crate::{Anomaly, EvidenceLine, Finding, FindingKind, Problem, Severity, checks};
 
 /// The titles of earlier versions, each with its kind and check. Those that begin with a field are last.
 const TITLES: &[(&str, FindingKind, &str)] = &[
@@ -28,46 +32,66 @@ const TITLES: &[(&str, FindingKind, &str)] = &[
     ("{count} acknowledged writes are lost", FindingKind::LostWrites, ""),
 ];
 
-/// How the checkers say where an anomaly is.
-const LOCATIONS: [&str; 4] = ["key {key}", "item {item}", "account {account}", "step `{step}`"];
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct StoredFindings {
+    findings: Vec<Finding>,
+    problems: Vec<Problem>,
+    anomalies: Vec<Anomaly>,
+}
+
+/// Reads the three lists of a file as one.
+pub(crate) fn findings<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Finding>, D::Error> {
+    let stored = StoredFindings::deserialize(deserializer)?;
+    Ok(if stored.has_all_as_data() { stored.with_counterexamples() } else { stored.recover_from_text() })
+}
+
+impl StoredFindings {
+    fn has_all_as_data(&self) -> bool {
+        let reported = self.findings.iter().filter(|finding| finding.is_problem()).count();
+        reported >= self.problems.len().max(self.anomalies.len())
+    }
+
+    /// The counterexamples are stored in the order of their findings.
+    fn with_counterexamples(mut self) -> Vec<Finding> {
+        let of_checkers = self.findings.iter_mut().filter(|finding| matches!(finding.kind, FindingKind::Anomaly(_)));
+        for (finding, anomaly) in of_checkers.zip(self.anomalies) {
+            finding.counterexample = Some(Box::new(anomaly));
+        }
+        self.findings
+    }
+
+    /// The findings of the problems, then those of further anomalies, then the other stored ones.
+    fn recover_from_text(mut self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for problem in &self.problems {
+            findings.push(match take_anomaly(&mut self.anomalies, problem) {
+                Some(anomaly) => {
+                    let further = problem.evidence.strip_prefix(&anomaly.story[..]).unwrap_or(&problem.evidence);
+                    of_stored_anomaly(anomaly).with_evidence(further.iter().map(|line| evidence_line(line)))
+                }
+                None => Finding::from_problem(problem),
+            });
+        }
+        findings.extend(self.anomalies.into_iter().map(of_stored_anomaly));
+        findings.extend(self.findings.into_iter().filter(|finding| !finding.is_problem()));
+        findings
+    }
+}
+
+/// Removes the counterexample of a problem. Of several with its title, the one that it quotes wins.
+fn take_anomaly(anomalies: &mut Vec<Anomaly>, problem: &Problem) -> Option<Anomaly> {
+    let has_title = |anomaly: &Anomaly| anomaly.title == problem.title;
+    let quoted = anomalies.iter().position(|anomaly| has_title(anomaly) && anomaly.story == problem.evidence);
+    let index = quoted.or_else(|| anomalies.iter().position(has_title))?;
+    Some(anomalies.remove(index))
+}
 
 impl Problem {
-    /// The phrase in a problem's title for a node that exited without a fault.
-    pub const NODE_EXIT: &str = "ended by itself";
-    /// The title of the problem of a system that does not work at the end.
-    pub const NO_RECOVERY: &str = "did not recover";
-    /// Follows the name of a node that was busy for long while no operation succeeded.
-    pub const LIVELOCK: &str = "has a livelock";
-
-    /// How the title of a failed assertion begins. Its message follows.
-    pub const FAILED_ASSERTION: &str = "assertion failed: ";
-    /// How the title of a forbidden log line begins. The pattern follows.
-    pub const LOG_MATCH: &str = "a log matches ";
-
     /// Whether a line of evidence quotes what a program wrote: `n1 | TEXT` or `nodes/n1/log:7: TEXT`.
     pub fn quotes_log(line: &str) -> bool {
         let has_place = line.split_once(": ").is_some_and(|(place, _)| place.contains("nodes/"));
         has_place || line.splitn(4, ' ').take(3).any(|word| word == "|")
-    }
-
-    /// Whether a node has ended without a fault. The evidence is then the end of its log.
-    pub fn is_node_exit(&self) -> bool {
-        self.title.contains(Problem::NODE_EXIT)
-    }
-}
-
-impl RunResults {
-    /// The findings of `problems` and then of further `anomalies`; `None` if `findings` has them.
-    pub(crate) fn findings_from_text(&self) -> Option<Vec<Finding>> {
-        let reported = self.findings.iter().filter(|finding| finding.is_problem()).count();
-        if reported >= self.problems.len().max(self.anomalies.len()) {
-            return None;
-        }
-        let of_problem = |problem: &Problem| {
-            self.anomaly_of(problem).map_or_else(|| Finding::from_problem(problem), of_stored_anomaly)
-        };
-        let further = self.anomalies_without_problem().map(of_stored_anomaly);
-        Some(self.problems.iter().map(of_problem).chain(further).collect())
     }
 }
 
@@ -83,22 +107,6 @@ impl Finding {
             severity => severity,
         };
         finding.with_crash_site()
-    }
-
-    /// The finding of a checker's anomaly. Only the title says where it is: `NAME, LOCATION`. The name
-    /// is the checker's own, and has no comma.
-    pub fn from_anomaly(kind: AnomalyType, anomaly: &Anomaly) -> Finding {
-        let (name, location) = anomaly.title.split_once(", ").unwrap_or((&anomaly.title, ""));
-        let mut finding = Finding::new(FindingKind::Anomaly(kind)).with_evidence(anomaly.story.clone());
-        finding.check.clone_from(&anomaly.model);
-        if name != kind.title() {
-            finding = finding.with("anomaly", name);
-        }
-        match LOCATIONS.iter().find_map(|pattern| capture(pattern, location)?.pop()) {
-            // That location names a producer after the key.
-            Some((field, value)) if kind != AnomalyType::Reordered && !value.is_empty() => finding.with(field, value),
-            _ => finding.with("location", location),
-        }
     }
 }
 
@@ -117,13 +125,28 @@ fn anomaly_type(title: &str) -> Option<AnomalyType> {
     AnomalyType::ALL.iter().copied().find(|known| known.title().eq_ignore_ascii_case(title))
 }
 
-fn of_stored_anomaly(anomaly: &Anomaly) -> Finding {
-    let name = anomaly.title.split(", ").next().unwrap_or_default();
-    // The other titles say how stale a read was.
-    Finding::from_anomaly(anomaly_type(name).unwrap_or(AnomalyType::StaleRead), anomaly)
+/// The title is `NAME, LOCATION`. The name is the checker's own, and has no comma.
+fn of_stored_anomaly(anomaly: Anomaly) -> Finding {
+    let title = anomaly.title.clone();
+    let (name, place) = title.split_once(", ").unwrap_or((&title, ""));
+    // The other names say how stale a read was.
+    let kind = anomaly_type(name).unwrap_or(AnomalyType::StaleRead);
+    // That location names a producer after the key.
+    let location = if kind == AnomalyType::Reordered { AnomalyLocation::Other(place.into()) } else { location(place) };
+    Finding::from_anomaly(kind, name, &location).with_counterexample(anomaly)
 }
 
-pub(super) fn from_title(title: &str) -> Finding {
+fn location(text: &str) -> AnomalyLocation {
+    let value = |pattern| Some(capture(pattern, text)?.pop()?.1.to_string()).filter(|value| !value.is_empty());
+    value("key {key}")
+        .map(AnomalyLocation::Key)
+        .or_else(|| value("item {item}").map(AnomalyLocation::Item))
+        .or_else(|| value("account {account}").map(AnomalyLocation::Account))
+        .or_else(|| value("step `{step}`").map(AnomalyLocation::Step))
+        .unwrap_or_else(|| AnomalyLocation::Other(text.into()))
+}
+
+pub(crate) fn from_title(title: &str) -> Finding {
     for (pattern, kind, check) in TITLES {
         if let Some(fields) = capture(pattern, title) {
             let finding = Finding { check: check.to_string(), ..Finding::new(*kind) };
