@@ -18,7 +18,7 @@ RUN apt-get update \
 RUN mkdir --mode=1777 /cache
 VOLUME /cache
 ENV HOME=/cache
-COPY container/entrypoint.sh /usr/local/bin/assize-entrypoint
+COPY xtask/entrypoint.sh /usr/local/bin/assize-entrypoint
 COPY --from=build /source/target/release/assize /usr/local/bin/assize
 # With -g, the signal of `docker stop` reaches assize below the script.
 ENTRYPOINT ["tini", "-g", "--", "assize-entrypoint"]

@@ -129,7 +129,8 @@ pub fn assert_all_caught<B: Copy>(
     let only = std::env::var("BUG").ok();
     let mut wrong = Vec::new();
     for bug in bugs {
-        let (name, expected) = (about(bug).name, about(bug).caught_by);
+        let name = about(bug).name;
+        let expected = about(bug).caught_by;
         if only.as_ref().is_some_and(|only| only != name) {
             continue;
         }

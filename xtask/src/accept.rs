@@ -308,7 +308,8 @@ fn step_of(name: &str) -> &str {
 
 /// Parses the arguments into step names and the value of `--times`.
 fn parse(arguments: &[String]) -> Result<(Vec<&str>, Option<u64>), String> {
-    let (mut names, mut runs) = (Vec::new(), None);
+    let mut names = Vec::new();
+    let mut runs = None;
     let mut rest = arguments.iter();
     while let Some(argument) = rest.next() {
         if argument == "--times" {
@@ -463,7 +464,7 @@ fn checkers(acceptance: &mut Acceptance) -> Result<(), String> {
     let names = ["agree", "staleness_is_the", "two_atomicity_is_what", "--skip", "every_"];
     let arguments = [&test[..], &names, &["--include-ignored", "--nocapture"]].concat();
     acceptance.expect_cargo(&arguments, &[("ASSIZE_HISTORIES", "1000000")]);
-    let judge = ["test", "--release", "--quiet", "--package", "assize-api-workload", "--lib", "--", "brute_force"];
+    let judge = ["test", "--release", "--quiet", "--package", "assize-api", "--lib", "--", "brute_force"];
     acceptance.expect_cargo(&judge, &[("ASSIZE_APPLICATIONS", "20000")]);
     Ok(())
 }
@@ -506,7 +507,8 @@ fn bench(acceptance: &mut Acceptance) -> Result<(), String> {
 
 /// Compares a plan of etcd with our Raft, in `pairs` pairs of runs with the overrides in `set`.
 fn compare_with_raft(acceptance: &mut Acceptance, etcd: &str, pairs: u64, set: &[&str]) -> Result<(), String> {
-    let (runs, pairs) = (acceptance.folder("runs")?, pairs.to_string());
+    let runs = acceptance.folder("runs")?;
+    let pairs = pairs.to_string();
     let mut command = assize();
     command.args(["compare", etcd, "bench/raft-kv", "--json", "--times", &pairs, "--runs"]).arg(runs);
     command.args(set.iter().flat_map(|set| ["--set", set]));

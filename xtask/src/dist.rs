@@ -16,7 +16,7 @@ use crate::target::Target;
 use crate::{HOST, error_at, output, root, step, text, write};
 
 /// The files that the README and the docs link to, or that their commands need.
-const TREES: &[&str] = &["docs", "plans", "products", "examples", "suites"];
+const TREES: &[&str] = &["docs", "plans", "examples", "suites"];
 const TEXTS: &[&str] = &[
     "README.md",
     "ARCHITECTURE.md",
@@ -26,17 +26,11 @@ const TEXTS: &[&str] = &[
     "LICENSE",
     "LICENSE-APACHE",
     "LICENSE-MIT",
-    "backends/README.md",
-    "checkers/README.md",
-    "core/README.md",
     "crates/README.md",
-    "drivers/README.md",
     "protocols/README.md",
-    "systems/README.md",
-    "tools/README.md",
-    "checkers/txn/README.md",
-    "checkers/verifier/README.md",
-    "core/runner/README.md",
+    "crates/check/src/txn/README.md",
+    "crates/verifier/README.md",
+    "crates/runner/README.md",
     "crates/calls/README.md",
     "crates/check/README.md",
     "crates/diagnosis/README.md",
@@ -44,7 +38,7 @@ const TEXTS: &[&str] = &[
     "crates/sim/tests/exhaust/two_phase.rs",
     "python/assize_client.py",
     "python/pytest_assize.py",
-    "tools/api/README.md",
+    "crates/api/README.md",
     "xtask/src/accept/fixes.txt",
 ];
 
@@ -121,7 +115,8 @@ impl Release {
         write(&tree.join(licenses::FILE), &self.licenses)?;
         write(&tree.join("assize.1"), &man::page(&self.version)?)?;
         let file = format!("{name}.tar.gz");
-        let (time, folder) = (format!("--mtime=@{}", self.time), text(&self.folder));
+        let time = format!("--mtime=@{}", self.time);
+        let folder = text(&self.folder);
         let owner = ["--owner=0", "--group=0", "--numeric-owner", "--sort=name", &time];
         let arguments = [&owner[..], &["-I", "gzip -9n", "-C", &folder, "-cf", &text(&self.folder.join(&file)), &name]];
         step("tar", &arguments.concat(), &[])?;

@@ -46,7 +46,8 @@ impl Docker {
         let config = empty_config("newest")?;
         add_plugin(&config, "compose", &format!("exec {} \"$@\"", quoted(&COMPOSE.install()?)))?;
         // This build does not know its own version, which Compose asks for.
-        let (buildx, version) = (quoted(&BUILDX.install()?), BUILDX.version());
+        let buildx = quoted(&BUILDX.install()?);
+        let version = BUILDX.version();
         let script = format!(
             "[ \"$1\" = docker-cli-plugin-metadata ] || exec {buildx} \"$@\"\n\
              {buildx} \"$1\" | sed s/v0.0.0+unknown/v{version}/"

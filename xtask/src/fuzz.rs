@@ -1,9 +1,9 @@
 //! `cargo xtask fuzz [SECONDS] [TARGET]`: coverage-guided fuzzing of our parsers with libFuzzer, on
 //! the stable compiler.
 //!
-//! `fuzz/` and the crates that it uses are compiled with the coverage hooks that libFuzzer asks for. That
+//! `crates/fuzz/` and the crates that it uses are compiled with the coverage hooks that libFuzzer asks for. That
 //! needs a C++ compiler. Its one binary holds all targets and writes their seeds. What it finds
-//! stays in `fuzz/corpus/TARGET`, crashes in `fuzz/artifacts`.
+//! stays in `crates/fuzz/corpus/TARGET`, crashes in `crates/fuzz/artifacts`.
 
 use crate::{HOST, output, root, step};
 
@@ -20,7 +20,7 @@ pub fn run(arguments: &[String]) -> Result<(), String> {
     let chosen = arguments.iter().find(|argument| argument.parse::<u32>().is_err());
     let build = ["build", "--package=assize-fuzz", FEATURE, "--profile=fuzz", "--target", HOST];
     step("cargo", &build, &[("RUSTFLAGS", HOOKS)])?;
-    std::fs::create_dir_all(root().join("fuzz/artifacts")).map_err(|error| error.to_string())?;
+    std::fs::create_dir_all(root().join("crates/fuzz/artifacts")).map_err(|error| error.to_string())?;
     let program = root().join(format!("target/{HOST}/fuzz/assize-fuzz")).display().to_string();
     let target_list = output(&program, &[], &root())?;
     let targets: Vec<&str> = target_list.lines().filter(|name| chosen.is_none_or(|chosen| chosen == name)).collect();
@@ -29,8 +29,8 @@ pub fn run(arguments: &[String]) -> Result<(), String> {
     }
     let fails = |name: &&str| {
         let options = format!(
-            "fuzz/corpus/{name} -max_total_time={seconds} -max_len=12000 -timeout=10 -verbosity=0 \
-             -print_final_stats=1 -artifact_prefix=fuzz/artifacts/{name}-"
+            "crates/fuzz/corpus/{name} -max_total_time={seconds} -max_len=12000 -timeout=10 -verbosity=0 \
+             -print_final_stats=1 -artifact_prefix=crates/fuzz/artifacts/{name}-"
         );
         step(&program, &Vec::from_iter(options.split(' ')), &[("ASSIZE_FUZZ_TARGET", name)]).is_err()
     };
@@ -39,7 +39,7 @@ pub fn run(arguments: &[String]) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "{} failed; repeat one with `ASSIZE_FUZZ_TARGET=TARGET {program} fuzz/artifacts/FILE`",
+        "{} failed; repeat one with `ASSIZE_FUZZ_TARGET=TARGET {program} crates/fuzz/artifacts/FILE`",
         failed.join(", ")
     ))
 }

@@ -13,7 +13,8 @@ pub(crate) fn home() -> PathBuf {
 
 /// Does nothing if it is there.
 pub(crate) fn install() -> Result<(), String> {
-    let (libs, partial) = (home().join("libs"), home().join("partial"));
+    let libs = home().join("libs");
+    let partial = home().join("partial");
     if libs.exists() {
         return Ok(());
     }

@@ -42,7 +42,7 @@ usage: cargo xtask COMMAND
   time-to-bug [OLD] NEW [--one-seed] [--subset | --planted | BUG...]
                        the CPU time that the searches of two binaries need to find known bugs; it resumes where it was stopped
   fuzz [SECONDS] [TARGET]
-                       coverage-guided fuzzing of our parsers: every target of fuzz/src/main.rs or one, 10 seconds each without a number
+                       coverage-guided fuzzing of our parsers: every target of crates/fuzz/src/main.rs or one, 10 seconds each without a number
   pgo                  builds assize for speed, guided by the profile of a training run; needs `rustup component add llvm-tools`
   dist [--target TRIPLE]
                        what is installed without Rust, in target/dist: an archive, a Debian package, a wheel;

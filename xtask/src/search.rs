@@ -39,7 +39,8 @@ fn protocols() -> Result<Vec<String>, String> {
 
 /// Prints how many runs there were, and whether they were too few to mean much.
 fn search_in(protocol: &str, share: Duration) -> Result<(), String> {
-    let (runs, time) = (RUNS.to_string(), format!("{}ms", share.as_millis().max(1)));
+    let runs = RUNS.to_string();
+    let time = format!("{}ms", share.as_millis().max(1));
     eprintln!("\n== assize sim {protocol} --times {runs} --for {time} --whole");
     let result = json_output(assize().args(["sim", protocol, "--times", &runs, "--for", &time, "--whole", "--json"]))?;
     if result["verdict"] != "valid" {

@@ -74,7 +74,8 @@ fn summary(index: &str) -> String {
 
 /// The README, and every file that its links reach.
 fn linked_files() -> Result<BTreeSet<PathBuf>, String> {
-    let (mut found, mut pending) = (BTreeSet::new(), vec![PathBuf::from("README.md")]);
+    let mut found = BTreeSet::new();
+    let mut pending = vec![PathBuf::from("README.md")];
     while let Some(file) = pending.pop() {
         if found.insert(file.clone()) && is_page(&file) {
             let prose: String = read(&root().join(&file))?.split("\n```").step_by(2).collect();

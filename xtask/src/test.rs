@@ -163,10 +163,8 @@ impl TestRun {
 
     /// Starts an engine only if we may change the machine.
     fn provide_docker(&self) -> Docker {
-        let provided = match self.settings.install {
-            true => self.times.step(DOCKER, Docker::provide),
-            false => Ok(Docker::default()),
-        };
+        let provided =
+            if self.settings.install { self.times.step(DOCKER, Docker::provide) } else { Ok(Docker::default()) };
         self.checklist.end_step(DOCKER, provided.as_ref().map(drop).or_else(|why| skips::add(DOCKER, why)));
         provided.unwrap_or_default()
     }
@@ -212,9 +210,10 @@ impl TestRun {
         }
         for result in results.unwrap_or_default() {
             self.times.add_test(&format!("{}  {}", result.program, result.name), result.seconds);
-            match result.has_passed {
-                true => self.checklist.remove_test(&result.program, &result.name),
-                false => self.checklist.add_test(&result.program, &result.name, FAILED),
+            if result.has_passed {
+                self.checklist.remove_test(&result.program, &result.name)
+            } else {
+                self.checklist.add_test(&result.program, &result.name, FAILED)
             }
         }
     }

@@ -1,4 +1,5 @@
-//! Checks the dependencies between the crates against the `layers` block of docs/internals/invariants.md.
+//! Checks the dependencies between the crates against the layers in crates/README.md, and those
+//! between the modules of the large crates.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -6,6 +7,7 @@ use std::process::Command;
 
 /// The folder of the reference protocols, which are one layer.
 const PROTOCOLS: &str = "protocols";
+const PROTOCOLS_LAYER: u32 = 3;
 
 const TRACER: &str = "crates/tracer/src";
 
@@ -15,16 +17,17 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask is inside the workspace")
 }
 
-fn documented() -> Layers {
-    let page = std::fs::read_to_string(root().join("docs/internals/invariants.md")).expect("the page");
-    let block = page.split("```layers\n").nth(1).and_then(|rest| rest.split("```").next()).expect("a layers block");
-    let line = |line: &str| {
-        let (name, uses) = line.split_once(':').expect("`crate: uses`");
-        (name.to_string(), uses.split_whitespace().map(String::from).collect())
+/// The layer of each crate, from the rows of the index.
+fn documented() -> BTreeMap<String, u32> {
+    let index = std::fs::read_to_string(root().join("crates/README.md")).expect("the index");
+    let row = |line: &str| {
+        let (name, rest) = line.strip_prefix("| `")?.split_once("` | ")?;
+        Some((name.to_string(), rest.split_once(" |")?.0.parse().ok()?))
     };
-    block.lines().map(line).collect()
+    index.lines().filter_map(row).chain([(PROTOCOLS.to_string(), PROTOCOLS_LAYER)]).collect()
 }
 
+/// The crates that each crate uses.
 fn actual() -> Layers {
     let output = Command::new(env!("CARGO"))
         .args(["metadata", "--format-version=1", "--no-deps", "--offline"])
@@ -51,8 +54,7 @@ fn actual() -> Layers {
         dependencies.filter(ours).map(|dependency| short(dependency["name"].as_str().expect("name"))).collect()
     };
     let mut layers = Layers::new();
-    // The fuzz targets may use any crate.
-    for package in packages().filter(|package| name(package) != "assize-fuzz") {
+    for package in packages().filter(|package| !["xtask", "primary-backup"].contains(&name(package).as_str())) {
         layers.entry(short(&name(package))).or_default().extend(uses(package));
     }
     layers
@@ -71,29 +73,44 @@ fn the_tests_of_one_crate_share_the_build_of_the_workspace() {
 }
 
 #[test]
-fn crates_use_only_what_the_architecture_says() {
-    let (documented, actual) = (documented(), actual());
-    for (name, uses) in &actual {
-        let allowed = documented.get(name).unwrap_or_else(|| panic!("`{name}` is missing in the layers block"));
-        let surplus: Vec<_> = uses.difference(allowed).collect();
-        assert!(surplus.is_empty(), "`{name}` uses {surplus:?}, which the layers block does not allow");
-        let unused: Vec<_> = allowed.difference(uses).collect();
-        assert!(unused.is_empty(), "`{name}` no longer uses {unused:?}: take it out of the layers block");
+fn a_crate_uses_only_lower_layers() {
+    let layers = documented();
+    let layer = |name: &str| *layers.get(name).unwrap_or_else(|| panic!("crates/README.md lacks `{name}`"));
+    for (name, uses) in &actual() {
+        for used in uses.iter().filter(|used| *used != name) {
+            assert!(layer(used) < layer(name), "`{name}` uses `{used}`, which is not in a lower layer");
+        }
     }
-    for name in documented.keys() {
-        assert!(actual.contains_key(name) || name == "bench", "`{name}` of the layers block does not exist");
-    }
+}
+
+/// Our crates that a build of this package compiles, without the prefix of their names.
+fn compiled_with(package: &str) -> BTreeSet<String> {
+    let tree = ["tree", "--offline", "--prefix=none", "--edges=normal", "--package", package];
+    let output = Command::new(env!("CARGO")).args(tree).current_dir(root()).output().expect("cargo runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let name = |line: &str| Some(line.strip_prefix("assize-")?.split_once(' ')?.0.to_string());
+    String::from_utf8_lossy(&output.stdout).lines().filter_map(name).collect()
 }
 
 /// A certificate is worth something only if verifying it runs no code of a checker.
 #[test]
 fn the_verifier_cannot_import_a_checker() {
-    let layers = actual();
-    let (mut reached, mut open) = (BTreeSet::new(), vec!["verifier"]);
-    while let Some(name) = open.pop() {
-        open.extend(layers[name].iter().map(String::as_str).filter(|used| reached.insert(*used)));
+    assert_eq!(Vec::from_iter(compiled_with("assize-verifier")), ["base", "history", "verifier"]);
+}
+
+/// Users add `assize-check` to their own tests.
+#[test]
+fn the_checkers_build_without_the_bench() {
+    assert_eq!(Vec::from_iter(compiled_with("assize-check")), ["base", "check", "history", "verifier"]);
+}
+
+#[test]
+fn the_demo_compiles_one_protocol_and_one_backend() {
+    let compiled = compiled_with("assize-demo");
+    assert!(compiled.contains("raft"), "{compiled:?}");
+    for name in ["paxos", "mapreduce", "drivers", "deployments", "tracer", "run"] {
+        assert!(!compiled.contains(name), "the demo compiles `{name}`");
     }
-    assert_eq!(reached, BTreeSet::from(["base", "check-types", "history"]));
 }
 
 /// The files at or below a path, without their lines of comments.
@@ -160,21 +177,21 @@ fn assert_acyclic(mut left: Layers) {
 
 #[test]
 fn the_modules_of_the_core_import_each_other_in_no_circle() {
-    assert_no_circle("core/sut/src", &[]);
-    assert_no_circle("core/runner/src", &[]);
+    assert_no_circle("crates/sut/src", &[]);
+    assert_no_circle("crates/runner/src", &[]);
 }
 
 #[test]
 fn the_modules_in_a_folder_of_the_runner_import_each_other_in_no_circle() {
     for folder in ["reading", "running", "faults", "run_folder", "checking", "backend", "extension"] {
-        assert_no_circle(&format!("core/runner/src/{folder}"), &[]);
+        assert_no_circle(&format!("crates/runner/src/{folder}"), &[]);
     }
 }
 
 /// Its folders are topics, not layers: the subjects write to `results::record`, and `results::output` describes them.
 #[test]
 fn the_modules_of_the_api_tester_import_each_other_in_no_circle() {
-    let source = root().join("tools/api/src");
+    let source = root().join("crates/api/src");
     let mut layers = Layers::new();
     for folder in ["engine", "openapi", "recording", "results", "script"] {
         for module in top_level_modules(&source.join(folder)) {
@@ -185,6 +202,10 @@ fn the_modules_of_the_api_tester_import_each_other_in_no_circle() {
                 BTreeSet::from_iter(files.values().flat_map(|it| it.split("super::").skip(1)).map(first_word));
             files.extend(code_below(&path));
             for rest in files.values().flat_map(|code| code.split("crate::").skip(1)) {
+                // The stores are a library below all five folders.
+                if rest.starts_with("stores::") {
+                    continue;
+                }
                 let names = Vec::from_iter(rest.splitn(3, "::").take(2).filter_map(|name| words(name).next()));
                 let file = source.join(names.join("/")).with_extension("rs");
                 assert!(names.len() == 2 && file.exists(), "{path:?}: import `crate::{rest:.40}` from its module");
@@ -197,6 +218,10 @@ fn the_modules_of_the_api_tester_import_each_other_in_no_circle() {
         }
     }
     assert_acyclic(layers);
+    for (path, code) in code_below(&source.join("stores")) {
+        let uses_only_stores = code.split("crate::").skip(1).all(|rest| rest.starts_with("stores::"));
+        assert!(uses_only_stores, "{path:?}: the stores must use no other folder");
+    }
 }
 
 /// `world` imports every part, so no part can know `World`.
@@ -234,14 +259,17 @@ fn one_module_of_the_tracer_knows_the_processor() {
 #[test]
 fn threads_inherit_the_names_of_nodes() {
     // `base` wraps `std`. The others know no nodes, or serve only tests and benchmarks.
-    let exempt = ["base", "remote", "testkit", "bench"].map(|name| root().join("crates").join(name));
-    let groups = ["backends", "checkers", "core", "crates", "drivers", "protocols", "systems", "tools"];
-    let entries = |folder: &Path| std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
-    let crates = groups.iter().flat_map(|group| entries(&root().join(group)).collect::<Vec<_>>());
-    let mut paths: Vec<_> = crates.filter(|path| !exempt.contains(path)).map(|path| path.join("src")).collect();
+    let exempt = ["base", "load/src/remote", "load/src/remote.rs", "testkit", "bench", "fuzz"];
+    let exempt = exempt.map(|name| root().join("crates").join(name));
+    let entries = |folder: &Path| {
+        let paths = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+        Vec::from_iter(paths.filter(|path| !exempt.contains(path)))
+    };
+    let crates = [entries(&root().join("crates")), entries(&root().join(PROTOCOLS))].concat();
+    let mut paths = Vec::from_iter(crates.iter().map(|path| path.join("src")));
     let mut inheriting = 0;
     while let Some(path) = paths.pop() {
-        paths.extend(entries(&path).filter(|path| path.file_stem().is_some_and(|name| name != "tests")));
+        paths.extend(entries(&path).into_iter().filter(|path| path.file_stem().is_some_and(|name| name != "tests")));
         let text = std::fs::read_to_string(&path).unwrap_or_default();
         let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
         for line in code.lines().filter(|line| !line.trim().starts_with("//")) {

@@ -4,20 +4,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The root folders that have an index.
-const INDEXED: [&str; 11] = [
-    "backends",
-    "checkers",
-    "core",
-    "crates",
-    "drivers",
-    "plans",
-    "products",
-    "protocols",
-    "suites",
-    "systems",
-    "tools",
-];
+/// The folders that have an index.
+const INDEXED: [&str; 5] = ["crates", "plans", "plans/products", "protocols", "suites"];
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask is inside the workspace")
@@ -63,8 +51,8 @@ fn has_anchor(page: &Path, anchor: &str) -> bool {
 #[test]
 fn relative_links_lead_to_files_and_headings() {
     let mut broken = Vec::new();
-    let folders = ["", "docs", "corpus", "crates/check", "checkers/txn", "checkers/verifier"];
-    let heuristics = ["core/runner", "crates/calls", "crates/diagnosis", "crates/measure", "tools/api"];
+    let folders = ["", "docs", "corpus", "crates/check", "crates/check/src/txn", "crates/verifier"];
+    let heuristics = ["crates/runner", "crates/calls", "crates/diagnosis", "crates/measure", "crates/api"];
     for page in folders.into_iter().chain(heuristics).chain(INDEXED).flat_map(pages).chain(manual()) {
         for (file, anchor) in links(&page) {
             if !(file.exists() && (anchor.is_empty() || has_anchor(&file, &anchor))) {

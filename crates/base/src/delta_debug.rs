@@ -17,7 +17,8 @@ pub enum Attempt<T> {
 /// Removes chunks of `chunk` items, then of half as many, and so on down to single items.
 pub fn minimize<T: Clone>(mut items: Vec<T>, mut chunk: usize, test: &mut dyn FnMut(Vec<T>) -> Attempt<T>) -> Vec<T> {
     while chunk > 0 {
-        let (mut start, before) = (0, items.len());
+        let mut start = 0;
+        let before = items.len();
         while start < items.len() {
             let end = (start + chunk).min(items.len());
             match test([&items[..start], &items[end..]].concat()) {

@@ -17,11 +17,14 @@
 //! - [`StableMap`]: a deterministic hash map that is only used for lookups.
 //! - [`delta_debug`]: shrinks a failing list to the items that the failure needs.
 //! - [`release`]: the version and the commit of assize.
+//!
+//! [`draw`] writes HTML pages, SVG pictures and charts, and escapes their text.
 
 #![forbid(unsafe_code)]
 
 mod byzantine;
 pub mod delta_debug;
+pub mod draw;
 pub mod escape;
 mod field;
 mod fingerprint;

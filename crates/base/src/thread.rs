@@ -90,7 +90,8 @@ mod tests {
 
     #[test]
     fn the_threads_of_two_runs_at_once_have_the_names_of_their_own_run() {
-        let (show, both_are_named) = (|| NodeId(0).to_string(), Barrier::new(2));
+        let show = || NodeId(0).to_string();
+        let both_are_named = Barrier::new(2);
         let run = |name: &str| {
             let _names = NodeNames::set(&[name.into()]);
             both_are_named.wait();

@@ -37,7 +37,7 @@ fn registers(large: LargeTxn) {
 
 fn show(large: &LargeTxn, name: &str, work: impl FnMut()) {
     let usage = Usage::least(if large.transactions > 2_000_000 { 2 } else { 5 }, work);
-    let (ns, bytes) =
-        (usage.cpu * 1e9 / large.transactions as f64, usage.peak as f64 / (large.transactions * 4) as f64);
+    let ns = usage.cpu * 1e9 / large.transactions as f64;
+    let bytes = usage.peak as f64 / (large.transactions * 4) as f64;
     println!("{name:<40} {:>12} {ns:>9.0} {bytes:>12.1}", large.transactions);
 }

@@ -125,14 +125,16 @@ impl LargeObject {
                 if rng.below(contents.counts.len() as u64 + 2) == 0 {
                     list = contents.counts.keys().copied().collect();
                 } else {
-                    (call.action, call.argument) = (ObjectAction::Add, value);
+                    call.action = ObjectAction::Add;
+                    call.argument = value;
                     contents.counts.insert(value, 1);
                 }
             }
             ObjectKind::Counter | ObjectKind::Amounts => {
                 if mutates {
                     let amount = if self.kind == ObjectKind::Counter { 1 } else { rng.within(1..=9) as i64 - 4 };
-                    (call.action, call.argument) = (ObjectAction::Add, amount);
+                    call.action = ObjectAction::Add;
+                    call.argument = amount;
                     contents.sum += amount;
                 } else {
                     call.result = contents.sum;
@@ -141,7 +143,8 @@ impl LargeObject {
             ObjectKind::Lock => match contents.holder {
                 None => (call.action, contents.holder) = (ObjectAction::Acquire, Some(call.process)),
                 Some(holder) if holder == call.process => {
-                    (call.action, contents.holder) = (ObjectAction::Release, None);
+                    call.action = ObjectAction::Release;
+                    contents.holder = None;
                 }
                 Some(_) => call.action = ObjectAction::Generate,
             },

@@ -38,12 +38,14 @@ impl StaleReads {
                 *view += rng.below(length - *view + 1);
                 let written = &log[key as usize];
                 let seen = written[..written.partition_point(|(index, _)| index < view)].last();
-                (request, completion) = (Request::read(key), Completion::ok(seen.map_or(NIL, |(_, value)| *value)));
+                request = Request::read(key);
+                completion = Completion::ok(seen.map_or(NIL, |(_, value)| *value));
             } else {
                 log[key as usize].push((length, i + 1));
                 length += 1;
                 views[process] = length;
-                (request, completion) = (Request::write(key, i + 1), Completion::ok(NIL));
+                request = Request::write(key, i + 1);
+                completion = Completion::ok(NIL);
             }
             let info = request.function.is_mutation() && rng.chance(self.pending);
             if info {

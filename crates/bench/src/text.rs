@@ -25,7 +25,8 @@ pub fn edn_of_objects(history: &Objects) -> String {
     for (index, (time, is_completion, at)) in events.into_iter().enumerate() {
         let call = &history.calls[at as usize];
         let word = if is_completion { call.outcome.name() } else { "invoke" };
-        let (process, name) = (call.process, call.action.name());
+        let process = call.process;
+        let name = call.action.name();
         let value = value(call, is_completion);
         let value = if keyed { format!("[{} {value}]", call.key) } else { value };
         let time = if time == u64::MAX { history.calls.len() as u64 * 1_000_000 } else { time };
@@ -59,8 +60,8 @@ pub fn edn_of_transactions(history: &Transactions) -> String {
     events.sort_unstable();
     let mut text = String::new();
     for (index, (time, is_completion, t)) in events.into_iter().enumerate() {
-        let (word, process) =
-            (if is_completion { history.outcome[t as usize].name() } else { "invoke" }, history.process[t as usize]);
+        let word = if is_completion { history.outcome[t as usize].name() } else { "invoke" };
+        let process = history.process[t as usize];
         let _written = write!(text, "{{:type :{word}, :f :txn, :value [");
         history.ops(t).iter().for_each(|op| step(&mut text, history, op, is_completion));
         let _written = writeln!(text, "], :process {process}, :time {time}, :index {index}}}");

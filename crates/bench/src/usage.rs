@@ -67,7 +67,8 @@ impl Usage {
 
     /// Like [`of`](Self::of), and also returns the result of `work`.
     pub fn with_result<T>(work: impl FnOnce() -> T) -> (T, Usage) {
-        let (memory, before) = (LIVE.load(Relaxed), cpu_seconds());
+        let memory = LIVE.load(Relaxed);
+        let before = cpu_seconds();
         PEAK.store(memory, Relaxed);
         let result = work();
         (result, Usage { cpu: cpu_seconds() - before, peak: PEAK.load(Relaxed) - memory })
@@ -94,7 +95,8 @@ pub fn on_two_cores(times: usize, mut work: impl FnMut()) -> Option<f64> {
         both < 1.15 * unshared_seconds
     };
     let run = |_| {
-        let (before, start) = (has_two_cores(), Instant::now());
+        let before = has_two_cores();
+        let start = Instant::now();
         work();
         let took = start.elapsed().as_secs_f64();
         (before && has_two_cores()).then_some(took)
@@ -106,7 +108,8 @@ pub fn on_two_cores(times: usize, mut work: impl FnMut()) -> Option<f64> {
 /// Times a loop that saturates one core for about half a millisecond. Returns seconds.
 #[inline(never)]
 fn spin() -> f64 {
-    let (start, mut sums) = (Instant::now(), [1_u64; 6]);
+    let start = Instant::now();
+    let mut sums = [1_u64; 6];
     for i in 0..400_000 {
         let i = black_box(i);
         sums.iter_mut().for_each(|sum| *sum = sum.wrapping_add(i) ^ 5);

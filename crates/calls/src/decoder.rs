@@ -150,9 +150,10 @@ impl ProtocolDecoder for PostgresOrKafka {
             [0, 3, .., next] => !next.is_ascii_alphabetic() && *next != b'_',
             [first, ..] => *first == 0,
         };
-        let mut decoder: Box<dyn ProtocolDecoder> = match is_kafka {
-            true => Box::new(KafkaDecoder::new(topics.take().unwrap_or_default())),
-            false => Box::<PostgresDecoder>::default(),
+        let mut decoder: Box<dyn ProtocolDecoder> = if is_kafka {
+            Box::new(KafkaDecoder::new(topics.take().unwrap_or_default()))
+        } else {
+            Box::<PostgresDecoder>::default()
         };
         let mut start = StreamData { bytes: start, position: data.position - start.len() as u64 };
         while !start.bytes.is_empty() {

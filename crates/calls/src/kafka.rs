@@ -164,7 +164,8 @@ impl ProtocolDecoder for KafkaDecoder {
             return Ok(());
         };
         let [.., k0, k1, v0, v1, c0, c1, c2, c3, l0, l1] = frame.header;
-        let (key, version) = (u16::from_be_bytes([k0, k1]), u16::from_be_bytes([v0, v1]));
+        let key = u16::from_be_bytes([k0, k1]);
+        let version = u16::from_be_bytes([v0, v1]);
         let mut message = Message::new(key, version, &frame.body, &self.topics);
         let client_id = message.rest.bytes(i16::from_be_bytes([l0, l1]).max(0) as usize).ok_or(Undecodable)?;
         require(!is_first || !client_id.iter().any(u8::is_ascii_control))?;
@@ -176,7 +177,8 @@ impl ProtocolDecoder for KafkaDecoder {
             self.open.clear();
             events.leave_unanswered(frame.start);
         }
-        let (correlation_id, gets_reply) = ([c0, c1, c2, c3], message.gets_reply);
+        let correlation_id = [c0, c1, c2, c3];
+        let gets_reply = message.gets_reply;
         self.open.push_back(OpenRequest { key, version, correlation_id, gets_reply });
         events.send(frame.start, message.into_call());
         Ok(())
@@ -307,7 +309,8 @@ impl<'a> Message<'a> {
 
     fn skip_tags(&mut self) -> Option<()> {
         for _ in 0..if self.is_flexible { self.varint()? } else { 0 } {
-            let (_tag, length) = (self.varint()?, self.varint()?);
+            let _tag = self.varint()?;
+            let length = self.varint()?;
             self.skip(length)?;
         }
         Some(())
@@ -476,7 +479,8 @@ fn read_metadata(reply: &mut Message<'_>) -> Option<()> {
         topic.error_code()?;
         let name = topic.string()?;
         if version >= 10 {
-            let (id, mut names) = (topic.rest.bytes(16)?, topic.known_topics.names());
+            let id = topic.rest.bytes(16)?;
+            let mut names = topic.known_topics.names();
             if names.len() < MAX_TOPICS && (1..MAX_TOPIC_BYTES).contains(&name.len()) {
                 names.insert(id.to_vec(), name.to_vec());
             }

@@ -76,8 +76,6 @@
 //!
 //! # The map
 //!
-//! This crate is the facade of the crates in `checkers/`.
-//!
 //! - [`check()`]: checks registers against one of [`MODELS`] and returns a [`Report`]. [`Options`]
 //!   configure it, and a [`Limit`] cancels it. [`consistency`] has the weaker models.
 //! - [`check_object()`]: checks queues, stacks, sets, counters, locks, logs and banks ([`OBJECTS`]).
@@ -89,38 +87,29 @@
 //! - [`certificate`]: proofs of verdicts as files, and their independent verification.
 //! - [`lost_writes`], [`losses`]: acknowledged writes that the final reads contradict.
 //! - [`explain`]: a counterexample in sentences; [`picture`]: as an SVG.
+//! - [`custom`]: a user's own model, in another program. [`tasks`]: background tasks.
+//! - [`register`], [`search`], [`report`]: the parts that the checkers are made of.
 
 #![forbid(unsafe_code)]
 
 pub mod certificate;
+pub mod consistency;
+pub mod custom;
 mod lost;
+pub mod object;
+pub mod register;
+pub mod report;
+pub mod search;
 pub mod sequential;
+pub mod stream;
+pub mod tasks;
+pub mod txn;
 pub mod workload;
 
-pub mod consistency {
-    //! The register models that are weaker than linearizability; [`MAP`] orders them.
-
-    pub use check_consistency::{
-        BOUNDED_STALENESS, Bound, CAUSAL, CAUSAL_CONVERGENCE, CAUSAL_MEMORY, CONVERGENCE, MAP, MONOTONIC_READS,
-        MONOTONIC_WRITES, PRAM, READ_YOUR_WRITES, SEQUENTIAL, Staleness, TWO_ATOMICITY, WRITES_FOLLOW_READS, bound,
-        staleness,
-    };
-}
-
-pub mod object {
-    //! The checkers of objects other than registers. [`OBJECTS`] is the registry.
-
-    pub use check_object::{Exactness, OBJECTS, Object, check_object, linearizable, sentence};
-}
-
-pub use check_consistency::model::{LINEARIZABLE, MODELS, Model, check};
-pub use check_object::log::LogRemarks;
-pub use check_report::{Anomaly, Isolation, IsolationAnomaly, Report, explain, picture};
-#[doc(inline)]
-pub use check_stream as stream;
-#[doc(inline)]
-pub use check_txn as txn;
-pub use check_types::{
+pub use crate::consistency::model::{LINEARIZABLE, MODELS, Model, check};
+pub use crate::object::log::LogRemarks;
+pub use crate::report::{Anomaly, Isolation, IsolationAnomaly, Report, explain, picture};
+pub use history::verdicts::{
     AnomalyFacts, AnomalyLocation, AnomalyType, Limit, Options, RequestFacts, TransactionFacts, Verdict,
     ViolationFacts, WrongField,
 };

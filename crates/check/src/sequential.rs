@@ -42,7 +42,7 @@
 //! - [`linearize`]: searches for an order within a [`Budget`]; [`contradiction`]: finds a small
 //!   counterexample; [`assert_linearizable`]: does both, for `cargo test`.
 
-pub use check_search::{
+pub use crate::search::{
     Budget, Interval, IntervalOf, Linearization, Recording, SearchResult, SequentialModel, assert_linearizable,
     contradiction, linearize,
 };

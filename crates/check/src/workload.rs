@@ -26,9 +26,9 @@ mod watch;
 
 use std::collections::BTreeMap;
 
-use check_report::Report;
-use check_types::{Options, Verdict, level};
+use crate::report::Report;
 use history::event::{EventError, Events};
+use history::verdicts::{Options, Verdict, level};
 
 use shape::Shape;
 
@@ -161,7 +161,7 @@ impl Workload {
             return Some("the history has no poll, so it cannot show a lost record".to_string());
         }
         if self.name == "kafka" {
-            let remarks = check_object::log::LogRemarks::from_history(&history::object::from_events(events).ok()?);
+            let remarks = crate::object::log::LogRemarks::from_history(&history::object::from_events(events).ok()?);
             let sentences = remarks.sentences(events.functions().any(|function| function == "txn"));
             return (!sentences.is_empty()).then(|| sentences.join("; "));
         }
@@ -174,7 +174,8 @@ impl Workload {
     pub fn check(&self, events: &Events, request: &CheckRequest) -> Result<Report, CheckError> {
         let model = request.model.as_deref().unwrap_or(self.models[0]);
         let Some(model) = self.models.iter().copied().find(|known| *known == model) else {
-            let (name, known) = (self.name, self.models.join("`, `"));
+            let name = self.name;
+            let known = self.models.join("`, `");
             let message = format!("`{name}` cannot be checked against `{model}`, only against `{known}`");
             return Err(CheckError::Unsupported(message));
         };

@@ -6,9 +6,9 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use agents::{AgentLoad, Job, MemoryFile};
 use base::io_error::at;
 use clap::Args;
+use load::agents::{AgentLoad, Job, MemoryFile};
 
 use crate::arguments::Command;
 use crate::exit::{CliResult, Exit};
@@ -27,9 +27,10 @@ pub struct AgentOptions {
 /// Sends load until the controller is gone.
 pub fn command(options: &AgentOptions) -> CliResult {
     let max_silence = Duration::from_millis(options.max_silence_ms);
-    let served = match options.kind == url_load::AGENT_KIND {
-        true => agents::serve(max_silence, |job, _| build_url_load(job)),
-        false => local_backend::serve_as_agent(&::run::REGISTRY, max_silence),
+    let served = if options.kind == url_load::AGENT_KIND {
+        load::agents::serve(max_silence, |job, _| build_url_load(job))
+    } else {
+        local_backend::serve_as_agent(&::run::REGISTRY, max_silence)
     };
     served.map(|()| Exit::Success).map_err(|error| Exit::Unavailable.error(error))
 }
@@ -37,11 +38,13 @@ pub fn command(options: &AgentOptions) -> CliResult {
 /// The job for the agents of this `assize load`. The options then name copies of their files, since
 /// a pipe can be read only once.
 pub fn url_load_job(options: &mut LoadOptions) -> io::Result<(Job, Vec<MemoryFile>)> {
-    let (mut contents, protocol) = (Vec::new(), options.protocol.clone());
+    let mut contents = Vec::new();
+    let protocol = options.protocol.clone();
     let copies = copy_files(options, &mut |file| {
-        let bytes = match protocol.proto.as_deref() == Some(file) {
-            true => sut::proto_files::bundle(file, &protocol.proto_path).map_err(io::Error::other)?.into_bytes(),
-            false => std::fs::read(file).map_err(|error| at(file, error))?,
+        let bytes = if protocol.proto.as_deref() == Some(file) {
+            sut::proto_files::bundle(file, &protocol.proto_path).map_err(io::Error::other)?.into_bytes()
+        } else {
+            std::fs::read(file).map_err(|error| at(file, error))?
         };
         contents.push(bytes.clone());
         Ok(bytes)

@@ -81,7 +81,8 @@ pub fn command(options: &AuditOptions) -> CliResult {
         _ => Box::new(PlainView::new()),
     };
     let report = audit::execute(&request, &mut |event| view.show(event))?;
-    let (verdict, folder) = (report.verdict().name().into(), report.folder.clone());
+    let verdict = report.verdict().name().into();
+    let folder = report.folder.clone();
     view.show(&Event::Finished { verdict, exit_code: report.exit_code, folder });
     drop(view);
     if options.quiet {

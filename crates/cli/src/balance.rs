@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use ::balance::{QueueResults, Queues, Rule, theory};
 use base::Seed;
+use base::draw::{Axis, Chart, Markup, html};
 use base::units::parse_share;
 use clap::Args;
-use draw::{Axis, Chart, Markup, html};
 
 use crate::arguments::rule;
 use crate::exit::{CliResult, Exit, usage, write_file};
@@ -66,9 +66,10 @@ pub fn command(options: &BalanceOptions) -> CliResult {
         })
         .collect();
     let common_queue_p99 = (options.slow == 1).then(|| theory::common_queue(servers, queues.load, 0.99));
-    match options.json {
-        true => println!("{}", json(&rows, common_queue_p99)),
-        false => print!("{}", table(options, &queues, &rows, common_queue_p99)),
+    if options.json {
+        println!("{}", json(&rows, common_queue_p99))
+    } else {
+        print!("{}", table(options, &queues, &rows, common_queue_p99))
     }
     if let Some(file) = &options.html {
         write_file(file, page(options, &queues, &rows))?;
@@ -138,16 +139,15 @@ fn table(options: &BalanceOptions, queues: &Queues, rows: &[RuleRow], common_que
         let p50 = work_units(row.results.percentile(0.5));
         let busiest = format!("{:.2} x", row.results.busiest());
         let name = row.rule.name();
-        let _ = match row.is_overloaded {
-            true => writeln!(text, "{name:<14}{:>24}{theory_p99:>12}{busiest:>16}", "a queue grows for ever"),
-            false => {
-                writeln!(
-                    text,
-                    "{name:<14}{:>8.2}{p50:>8.2}{:>8.1}{theory_p99:>12}{busiest:>16}",
-                    row.results.mean_ms(),
-                    row.p99()
-                )
-            }
+        let _ = if row.is_overloaded {
+            writeln!(text, "{name:<14}{:>24}{theory_p99:>12}{busiest:>16}", "a queue grows for ever")
+        } else {
+            writeln!(
+                text,
+                "{name:<14}{:>8.2}{p50:>8.2}{:>8.1}{theory_p99:>12}{busiest:>16}",
+                row.results.mean_ms(),
+                row.p99()
+            )
         };
     }
     let footnote = "\nmost requests: what one server got, compared with an equal share.\n";
@@ -187,10 +187,12 @@ fn page(options: &BalanceOptions, queues: &Queues, rows: &[RuleRow]) -> String {
     let lead = html::paragraph("lead", &about(options, queues)) + html::paragraph("muted", &legend);
     let mut body = html::header("", "assize balance", &[], "How long the queues are", lead);
     for row in rows {
-        let (p50, p99) = (work_units(row.results.percentile(0.5)), row.p99());
-        let summary = match row.is_overloaded {
-            true => "A server gets more than it can do, and its queue grows for ever.".into(),
-            false => format!("Half of the requests take {p50:.1} times their work, 1 % more than {p99:.0} times."),
+        let p50 = work_units(row.results.percentile(0.5));
+        let p99 = row.p99();
+        let summary = if row.is_overloaded {
+            "A server gets more than it can do, and its queue grows for ever.".into()
+        } else {
+            format!("Half of the requests take {p50:.1} times their work, 1 % more than {p99:.0} times.")
         };
         let chart = queue_lengths(queues, &row.results).to_html("", &summary, Markup::default());
         body += html::section(row.rule.name(), row.rule.name(), chart);
@@ -200,7 +202,8 @@ fn page(options: &BalanceOptions, queues: &Queues, rows: &[RuleRow]) -> String {
 
 /// The queue length of each server over time. The first server has the top row.
 fn queue_lengths(queues: &Queues, results: &QueueResults) -> Chart {
-    let (servers, end) = (queues.work.len().min(MAX_ROWS), work_units(queues.watched));
+    let servers = queues.work.len().min(MAX_ROWS);
+    let end = work_units(queues.watched);
     let base = |server: usize| (servers - 1 - server) as f64;
     let label = |axis: Axis, server| axis.with_tick(base(server), &(server + 1).to_string());
     let y = (0..servers).fold(Axis::linear(0.0, servers as f64), label);

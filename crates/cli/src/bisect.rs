@@ -3,8 +3,8 @@
 use std::cell::RefCell;
 use std::path::PathBuf;
 
-use bisect::{BisectError, BisectEvent, Bisection};
 use clap::Args;
+use experiments::bisect::{BisectError, BisectEvent, Bisection};
 use report::compare::CompareGate;
 use run::{PlanSource, RunError};
 
@@ -76,12 +76,22 @@ pub fn command(options: BisectOptions) -> CliResult {
         let source = PlanSource { name: &name, text: &text, set: &options.set, seed: Some(1) };
         run::read_plan(&source).map_err(RunError::Plan)?;
     }
-    let mut request = Bisection::default();
-    request.assize = std::env::current_exe().map_err(|error| Exit::Unavailable.error(error))?;
-    (request.file, request.case, request.set, request.copy) = (options.file, options.case, options.set, options.copy);
-    (request.good, request.bad, request.build) = (options.good, options.bad, options.build);
-    (request.gates, request.signature, request.confidence) = (options.fail_if, options.signature, options.confidence);
-    (request.max_runs, request.built_assize, request.runs) = (options.max_runs, options.assize, options.runs);
+    let request = Bisection {
+        assize: std::env::current_exe().map_err(|error| Exit::Unavailable.error(error))?,
+        file: options.file,
+        case: options.case,
+        set: options.set,
+        copy: options.copy,
+        good: options.good,
+        bad: options.bad,
+        build: options.build,
+        gates: options.fail_if,
+        signature: options.signature,
+        confidence: options.confidence,
+        max_runs: options.max_runs,
+        built_assize: options.assize,
+        runs: options.runs,
+    };
     let line = RefCell::new(StatusLine::new());
     let outcome = request.run(&stop_on_signals()?, &|event| show(&event, &mut line.borrow_mut()));
     drop(line);

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use base::units::{parse_duration, parse_rate, show_duration};
 use clap::Args;
+use experiments::capacity::{CapacityPlan, RefusedStep, VisitLoad};
+use experiments::over::Over;
+use experiments::{PlanText, RunSeries};
 use measure::capacity::{Capacity, CapacitySearch, RateAttempt, RateOutcome};
 use report::{Bottleneck, show_rate};
-use run::capacity::{CapacityPlan, RefusedStep, VisitLoad};
-use run::over::Over;
-use run::{PlanText, RunError, RunSeries, Stop};
+use run::{RunError, Stop};
 
 use self::recording::{ADD_DATA, RecordedLoad};
 use crate::arguments::{Setting, setting};
@@ -302,10 +303,9 @@ impl<'a> CapacityRunner<'a> {
     fn json(&self, search: &CapacitySearch, found: &Capacity) -> serde_json::Value {
         let attempts = search.attempts().iter().zip(&self.error_shares).map(|(attempt, error_share)| {
             let (outcome, reason) = outcome_name(&attempt.outcome);
-            let p99 = attempt.p99_us.map(|micros| match micros.is_finite() {
-                true => serde_json::json!(micros),
-                false => serde_json::json!("never"),
-            });
+            let p99 = attempt
+                .p99_us
+                .map(|micros| if micros.is_finite() { serde_json::json!(micros) } else { serde_json::json!("never") });
             serde_json::json!({
                 "rate": attempt.rate, "outcome": outcome, "reason": reason, "invalid": attempt.invalid,
                 "achieved": attempt.achieved, "p99_us": p99, "error_share": error_share,

@@ -86,7 +86,8 @@ type OnProgress<'a> = &'a dyn Fn(usize, &str);
 
 impl CheckJob {
     fn from_options(paths: &[PathBuf], options: &CheckOptions) -> Result<CheckJob, String> {
-        let (certify, certificate) = (options.certify.clone(), options.certificate.clone());
+        let certify = options.certify.clone();
+        let certificate = options.certificate.clone();
         if paths.len() != 1 && (certify.is_some() || certificate.is_some()) {
             return Err("a certificate is of one history: name one file or run".to_string());
         }
@@ -154,7 +155,8 @@ impl CheckJob {
             && path.exists()
         {
             let is = if format == Format::Records { "is not" } else { "is" };
-            let (name, path) = (format.name(), path.display());
+            let name = format.name();
+            let path = path.display();
             eprintln!("warning: `--format {name}` is ignored: `{path}` {is} the record of a run");
         }
         if let Some(model) = &self.own_model {
@@ -210,7 +212,8 @@ impl CheckJob {
         let (history, skipped) = self.read_native_history(path)?;
         let skipped = skipped.map(|(count, first)| (count, first.to_string()));
         on_progress(history.len(), "operations");
-        let (mut request, start) = (self.request.clone(), Instant::now());
+        let mut request = self.request.clone();
+        let start = Instant::now();
         let report = checker.check_registers(&history, model, &mut request).map_err(usage)?;
         let workload = if history.operations.function.contains(&Function::Cas) { "cas-register" } else { "register" };
         let verdict = FileVerdict::new(path, workload, report, start.elapsed().as_secs_f64(), skipped);

@@ -78,6 +78,7 @@ pub fn warn_of_pending_heals() {
 
 fn describe(pending: &PendingHeal) -> String {
     let heal = &pending.command;
-    let (run, folder) = (heal.run.display(), heal.folder.display());
+    let run = heal.run.display();
+    let folder = heal.folder.display();
     format!("the run `{run}` has not healed {}\n  in `{folder}`: {}", heal.fault, heal.heal)
 }

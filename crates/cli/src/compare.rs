@@ -5,12 +5,13 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use experiments::compare::{BaselineRuns, require_comparable, require_runnable, run_rounds};
+use experiments::over::Over;
+use experiments::{PlanText, RunSeries};
 use measure::Unpaired;
 use report::RunResults;
 use report::compare::{CompareChanges, CompareGate, CompareMethod, CompareTable, Comparison};
-use run::compare::{BaselineRuns, require_comparable, require_runnable, run_rounds};
-use run::over::Over;
-use run::{PlanText, RunError, RunPlan, RunSeries};
+use run::{RunError, RunPlan};
 use runner::folder::shell_word;
 use serde::Serialize;
 
@@ -75,9 +76,10 @@ pub fn command(plans: &[String], options: &CompareOptions) -> CliResult {
     });
     let rows: Rows = entries.into_iter().map(|entry| entry.name).zip(runs).collect();
     // The rounds that were complete before an error are still reported.
-    let exit = match rows[0].1.is_empty() {
-        true => Exit::Unknown,
-        false => request.print_table(rows, baseline).unwrap_or_else(CliError::print),
+    let exit = if rows[0].1.is_empty() {
+        Exit::Unknown
+    } else {
+        request.print_table(rows, baseline).unwrap_or_else(CliError::print)
     };
     outcome?;
     Ok(exit)
@@ -145,7 +147,8 @@ impl<'a> CompareRequest<'a> {
     /// The runs of the baseline, if one was named.
     fn baseline(&self, entries: &[CompareEntry]) -> Result<Option<BaselineRuns>, RunError> {
         let Some(folder) = &self.options.baseline else { return Ok(None) };
-        let (folder_name, plan) = (folder.display(), shell_word(&self.plans[0]));
+        let folder_name = folder.display();
+        let plan = shell_word(&self.plans[0]);
         let runs = shell_word(&folder.to_string_lossy());
         let hint = format!("record some with the old build: `assize run {plan} --times 10 --runs {runs}`");
         let baseline = BaselineRuns::read(folder, &entries[0].plan.read(0)?.settings).map_err(|error| match error {
@@ -153,7 +156,8 @@ impl<'a> CompareRequest<'a> {
             other => other,
         })?;
         runner::prune::protect_baseline(folder, &baseline.runs);
-        let (old, new) = (baseline.runs.len(), self.options.times as usize);
+        let old = baseline.runs.len();
+        let new = self.options.times as usize;
         match Unpaired::min_runs_against(new) {
             _ if self.counts_only() => Ok(Some(baseline)),
             None => Err(RunError::NotFound(format!(
@@ -169,7 +173,8 @@ impl<'a> CompareRequest<'a> {
 
     fn print_table(&self, mut rows: Rows, baseline: Option<BaselineRuns>) -> CliResult {
         let heading = self.over.as_ref().map_or("plan", |over| &over.key);
-        let (mut method, mut notes) = (CompareMethod::InTurn, Vec::new());
+        let mut method = CompareMethod::InTurn;
+        let mut notes = Vec::new();
         if let Some(baseline) = baseline {
             method = if baseline.elsewhere { CompareMethod::Elsewhere } else { CompareMethod::Apart };
             let folder = self.options.baseline.as_deref().map_or(String::new(), |folder| folder.display().to_string());

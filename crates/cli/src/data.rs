@@ -37,7 +37,7 @@ pub fn command(options: &DataOptions) -> CliResult {
 
 /// Reads only `[data]`.
 fn read(name: &str, text: &str) -> Result<Vec<Dataset>, plan::Diagnostics> {
-    let mut document = Document::parse_with(name, text, &registry::plans::load)?;
+    let mut document = Document::parse_with(name, text, &run::registry::plans::load)?;
     let others: Vec<String> =
         document.root().keys().into_iter().filter(|key| *key != "data").map(String::from).collect();
     others.iter().for_each(|key| document.remove(key));

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use suite::evaluate::{Evaluation, Evaluator};
-use suite::{CaseRecord, Progress, Suite, show_seconds};
+use experiments::suite::evaluate::{Evaluation, Evaluator};
+use experiments::suite::{CaseRecord, Progress, Suite, show_seconds};
 
 use crate::exit::{CliResult, Exit};
 use crate::suite::CaseOptions;
@@ -52,9 +52,11 @@ pub struct EvaluateOptions {
 pub fn command(options: &EvaluateOptions) -> CliResult {
     let suite = Suite::read(&options.cases.file)?;
     suite.warnings().iter().for_each(|warning| eprintln!("warning: {warning}"));
-    let (selection, pool) = (options.cases.selection(), options.cases.pool()?);
+    let selection = options.cases.selection();
+    let pool = options.cases.pool()?;
     let mut evaluator = Evaluator::new(&suite, &selection, &pool, &options.cases.runs)?;
-    (evaluator.rounds, evaluator.first_only) = (options.rounds, options.first);
+    evaluator.rounds = options.rounds;
+    evaluator.first_only = options.first;
     let mut view = ProgressView::new(trial_line);
     let mut report = |progress: Progress<'_>| view.show(&progress);
     let evaluation = match options.patch.as_slice() {

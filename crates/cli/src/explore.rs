@@ -124,7 +124,9 @@ pub fn command(mut options: ExploreOptions) -> CliResult {
     set.extend(options.set);
     let source = PlanSource { name: &name, text: &text, set: &set, seed: options.seed };
     let mut search = Exploration::new(source, options.runs);
-    (search.time, search.minimize_time, search.run_timeout) = (options.time, options.minimize_for, options.run_timeout);
+    search.time = options.time;
+    search.minimize_time = options.minimize_for;
+    search.run_timeout = options.run_timeout;
     search.max_runs = options.times.unwrap_or(u64::MAX);
     search.until_invalid = options.until_invalid || has_command;
     search.passed_plain_run = passed_plain_run;

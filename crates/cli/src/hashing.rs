@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::time::Instant;
 
-use ::hashing::{
+use balance::hashing::{
     Member, MemberGroup, PlantedBug, SCHEMES, Scheme, SchemeMetrics, Settings, find, median_and_worst, picture,
 };
 use base::units::{show_count, show_duration};

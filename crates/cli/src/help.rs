@@ -19,7 +19,8 @@ pub const GROUPS: [(&str, &[&str]); 7] = [
 
 /// The layout of `assize --help`. Clap itself can list subcommands under only one heading.
 pub fn root_template(root: &clap::Command) -> String {
-    let (heading, literal) = (root.get_styles().get_header(), root.get_styles().get_literal());
+    let heading = root.get_styles().get_header();
+    let literal = root.get_styles().get_literal();
     let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_string();
     for (title, names) in GROUPS {
         template += &format!("\n{heading}{title}:{heading:#}\n");
@@ -208,8 +209,8 @@ The Gossip Glomers challenges:
 
 /// The end of `assize hashing --help`.
 pub fn hashing() -> String {
-    let schemes = hashing::SCHEMES.iter().map(|scheme| (scheme.name, scheme.about));
-    let bugs = hashing::BUGS.iter().map(|bug| (bug.name, format!("{} ({})", bug.about, bug.source)));
+    let schemes = balance::hashing::SCHEMES.iter().map(|scheme| (scheme.name, scheme.about));
+    let bugs = balance::hashing::BUGS.iter().map(|bug| (bug.name, format!("{} ({})", bug.about, bug.source)));
     format!(
         "Schemes:\n{}\nPlanted bugs (`--bug NAME`, with few `--bits`):\n{}\n\
          `fullest` is the load of the fullest node: 1 if all have their share. `needless` counts keys that moved \

@@ -39,7 +39,8 @@ fn property(text: &str) -> Result<(String, String), String> {
 }
 
 pub fn command(arguments: &ImportArguments) -> CliResult {
-    let (file, dash) = (arguments.file.as_path(), Path::new("-"));
+    let file = arguments.file.as_path();
+    let dash = Path::new("-");
     // A file that is cut off must be too long also without its byte order mark.
     let limit = MAX_INPUT_BYTES as u64 + 4;
     let bytes = if file == dash { read_stdin(limit) } else { input::read_start(file, limit) };
@@ -47,9 +48,11 @@ pub fn command(arguments: &ImportArguments) -> CliResult {
         let exit = if error.kind() == io::ErrorKind::InvalidData { Exit::BadData } else { Exit::NoInput };
         exit.error(base::io_error::at(file, error))
     })?;
-    let mut options = ImportOptions::default();
-    (options.origins, options.assets) = (arguments.origin.clone(), arguments.assets);
-    options.properties = arguments.property.clone();
+    let options = ImportOptions {
+        origins: arguments.origin.clone(),
+        assets: arguments.assets,
+        properties: arguments.property.clone(),
+    };
     let name = if file == dash { "stdin".into() } else { file.file_name().unwrap_or_default().to_string_lossy() };
     let plan = ::import::import(&name, &text, &options, &|data| data_text(&file.with_file_name("").join(data)))
         .map_err(|error| Exit::BadData.error(format!("{}, {error}", file.display())))?;

@@ -73,7 +73,7 @@ fn entries(category: Category) -> Vec<ListEntry> {
     match category {
         Category::Systems | Category::Protocols => {
             let system = |info: &'static sut::SystemKind| {
-                let protocol = registry::find_protocol(info.name);
+                let protocol = reference_system::built_in::find_protocol(info.name);
                 let bugs = protocol.into_iter().flat_map(|protocol| protocol.bugs);
                 let missing = (info.missing)().into_iter();
                 (protocol.is_some() || category == Category::Systems).then(|| ListEntry {
@@ -82,14 +82,14 @@ fn entries(category: Category) -> Vec<ListEntry> {
                     ..entry(info.name, info.about)
                 })
             };
-            registry::SYSTEMS.iter().filter_map(system).collect()
+            run::registry::SYSTEMS.iter().filter_map(system).collect()
         }
         Category::Testbeds => {
             let testbed = |kind: &runner::BackendKind| ListEntry {
                 unavailable: testbed_problems(kind.name),
                 ..entry(kind.name, kind.about)
             };
-            registry::REGISTRY.listed_backends().map(testbed).collect()
+            run::REGISTRY.listed_backends().map(testbed).collect()
         }
         Category::Workloads => workload::WORKLOADS.iter().map(|it| entry(it.name, it.about)).collect(),
         Category::Faults => fault::FAULTS.iter().map(|it| entry(it.name, it.about)).collect(),
@@ -97,7 +97,9 @@ fn entries(category: Category) -> Vec<ListEntry> {
             let models = check::MODELS.iter().map(|it| entry(it.name, it.summary));
             models.chain(check::OBJECTS.iter().map(|it| entry(it.name, it.summary))).collect()
         }
-        Category::Plans => registry::plans::descriptions().iter().map(|(name, about)| entry(name, about)).collect(),
+        Category::Plans => {
+            run::registry::plans::descriptions().iter().map(|(name, about)| entry(name, about)).collect()
+        }
         Category::Examples => crate::examples::EXAMPLES.iter().map(|it| entry(it.name, it.about)).collect(),
     }
 }

@@ -3,7 +3,7 @@
 use std::io::IsTerminal;
 
 use ::run::{Event, RunError};
-use agents::{AgentSettings, Job, TeamProgress};
+use load::agents::{AgentSettings, Job, TeamProgress};
 use url_load::{LoadConfig, LoadExtras, LoadObjective, LoadResults, redacted, run_load, run_load_on_agents};
 
 use self::watchers::LoadWatchers;
@@ -31,7 +31,8 @@ pub fn command(urls: &[String], options: &LoadOptions) -> CliResult {
     let job = (!options.agents.is_empty()).then(|| crate::agent::url_load_job(options)).transpose();
     let job = job.map_err(|error| usage(error.to_string()))?;
     let (config, extras) = read_config(urls, options, &control).map_err(usage)?;
-    let (stop, job) = (crate::exit::stop_on_signals()?, job.as_ref().map(|(job, _)| job));
+    let stop = crate::exit::stop_on_signals()?;
+    let job = job.as_ref().map(|(job, _)| job);
     watchers.begin(url, planned_seconds(&config, options), options)?;
     let mut results = run_with_progress(url, &config, &extras, options, &mut watchers, job, &stop)?;
     results.is_interrupted = stop.is_set();

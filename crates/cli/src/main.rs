@@ -54,6 +54,7 @@ mod node;
 mod options;
 mod output;
 mod proxy;
+mod proxy_server;
 mod python;
 mod reference;
 mod replay;

@@ -2,8 +2,8 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
+use experiments::serve::MetricsServer;
 use runner::Event;
-use serve::MetricsServer;
 
 use crate::exit::{CliResult, Exit};
 

@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, Write};
 use std::path::Path;
 
 use clap::ValueEnum;
-use registry::products::{MAIN_PLAN, PRODUCTS, Product};
+use run::registry::products::{MAIN_PLAN, PRODUCTS, Product};
 use runner::folder::shell_word;
 
 use crate::exit::{CliError, CliResult, Exit, unwritable, usage};
@@ -132,7 +132,8 @@ fn write_schemas(folder: &Path) -> CliResult {
 
 fn copy_product(product: &Product, folder: &str, name: &str) -> CliResult {
     create_folder(Path::new(folder))?;
-    let (old, new) = (format!("\nname = \"{}", product.name), format!("\nname = \"{}", name.replace(['"', '\\'], "")));
+    let old = format!("\nname = \"{}", product.name);
+    let new = format!("\nname = \"{}", name.replace(['"', '\\'], ""));
     for file in product.files {
         let path = Path::new(folder).join(file.name);
         if file.name.ends_with(".toml") {

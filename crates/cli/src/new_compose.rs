@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use compose_system::ComposeProgram;
-use registry::products::PRODUCTS;
+use deployments::compose::ComposeProgram;
+use run::registry::products::PRODUCTS;
 
 use crate::exit::{CliError, Exit};
 
@@ -15,7 +15,7 @@ pub fn is_compose_file(source: &str) -> bool {
 /// The text of the plan `name`, which is to be written to `plan`.
 pub fn draft(source: &str, name: &str, plan: &Path) -> Result<String, CliError> {
     let folder = Path::new(".").join(plan.parent().unwrap_or(Path::new("")));
-    draft_with(source, |program, file| compose_system::draft_plan(program, name, file, &folder))
+    draft_with(source, |program, file| deployments::compose::draft_plan(program, name, file, &folder))
 }
 
 /// Calls `draft` with Compose and the file, and explains what is wrong with either.
@@ -35,8 +35,8 @@ pub fn draft_with(
 /// The client scripts of products that a draft names and that are not beside it yet, with their texts.
 pub fn missing_scripts(draft: &str, plan: &Path) -> Vec<(PathBuf, &'static str)> {
     let scripts = PRODUCTS.iter().filter_map(|product| {
-        let (name, file) =
-            (format!("{}-client.py", product.name), product.files.iter().find(|it| it.name == "client.py")?);
+        let name = format!("{}-client.py", product.name);
+        let file = product.files.iter().find(|it| it.name == "client.py")?;
         draft.contains(&format!("\nscript = \"{name}\"")).then(|| (plan.with_file_name(name), file.text))
     });
     scripts.filter(|(path, _)| !path.exists()).collect()
@@ -44,7 +44,7 @@ pub fn missing_scripts(draft: &str, plan: &Path) -> Vec<(PathBuf, &'static str)>
 
 /// Prints what the draft took each service for, and what it could not know.
 pub fn print_todos(draft: &str, file: &str) {
-    compose_system::drafted_roles(draft).for_each(|line| println!("{line}"));
+    deployments::compose::drafted_roles(draft).for_each(|line| println!("{line}"));
     for (number, line) in (1..).zip(draft.lines()) {
         line.strip_prefix("# TODO: ").iter().for_each(|todo| println!("{file}:{number}: {todo}"));
     }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use openapi::{FileBundle, ReferredFile, WorkloadDraft};
+use import::openapi::{FileBundle, ReferredFile, WorkloadDraft};
 
 use crate::exit::{CliResult, Exit, usage};
 
@@ -36,7 +36,8 @@ impl OpenApiOptions {
             .map_err(|error| Exit::NoInput.error(format!("`{name}` cannot be read: {error}")))?;
         check_size(file, bytes.len() as u64)?;
         let text = base::text::decode(&bytes).map_err(|error| error.to_string());
-        let workload = text.and_then(|text| openapi::draft_workload(&bundled(file, &text)?, self.resource.as_deref()));
+        let workload =
+            text.and_then(|text| import::openapi::draft_workload(&bundled(file, &text)?, self.resource.as_deref()));
         workload.map(Some).map_err(|reason| Exit::BadData.error(format!("`{name}` gives no workload: {reason}")))
     }
 }

@@ -37,7 +37,8 @@ impl<'a> GivenOptions<'a> {
             && let Some(command) = given.command.find_subcommand(name)
         {
             given.path.push(name);
-            (given.command, given.matches) = (command, matches);
+            given.command = command;
+            given.matches = matches;
         }
         given
     }

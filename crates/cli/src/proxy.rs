@@ -3,7 +3,7 @@
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::Instant;
 
-use ::proxy::Proxy;
+use crate::proxy_server::Proxy;
 use base::io_error::explain;
 use base::units::{parse_duration, show_count};
 use clap::Args;

@@ -63,7 +63,7 @@ const PLAN_PAGES: &[(&str, &str, &[&str])] = &[
 
 /// Every section of a plan.
 pub(crate) fn plan_sections() -> Vec<Section> {
-    [registry::sections(), audit::SECTIONS.to_vec()].concat()
+    [run::registry::sections(), audit::SECTIONS.to_vec()].concat()
 }
 
 fn top_table(section: &Section) -> &'static str {
@@ -86,7 +86,7 @@ fn plan_markdown(tables: &[&str]) -> String {
 
 fn plans() -> String {
     let built_in: String =
-        registry::plans::descriptions().iter().map(|(name, about)| format!("- `{name}`: {about}\n")).collect();
+        run::registry::plans::descriptions().iter().map(|(name, about)| format!("- `{name}`: {about}\n")).collect();
     let row = |(name, title, tables): &(&str, &str, &[&str])| {
         format!("| [{title}](plan-{name}.md) | `[{}]` |\n", tables.join("]`, `["))
     };
@@ -106,11 +106,13 @@ fn findings() -> String {
 
 fn compose_attributes() -> String {
     let introduction = include_str!("../templates/compose-attributes.md");
-    format!("# Compose attributes\n\n{GENERATED}\n\n{introduction}{}", compose_system::attribute_reference())
+    format!("# Compose attributes\n\n{GENERATED}\n\n{introduction}{}", deployments::compose::attribute_reference())
 }
 
 fn suite_file() -> String {
-    let [root, case, matrix, shared] = suite::SECTIONS else { unreachable!("a suite file has four sections") };
+    let [root, case, matrix, shared] = experiments::suite::SECTIONS else {
+        unreachable!("a suite file has four sections")
+    };
     format!(
         "# Suite files\n\n{GENERATED}\n\nThe settings of a [suite](../guides/suites.md).\n\n{}{}{}\n",
         table(root.fields),

@@ -104,7 +104,8 @@ fn create_replays_folder(options: &ReplayOptions) -> Result<PathBuf, RunError> {
 }
 
 fn find_cause(run: &Folder, options: &ReplayOptions) -> CliResult {
-    let (stop, mut line) = (stop_on_signals()?, StatusLine::new());
+    let stop = stop_on_signals()?;
+    let mut line = StatusLine::new();
     line.show(|| "repeating the run".into());
     let found = explore::find_cause(run, &create_replays_folder(options)?, options.time, &stop, &mut |cause| {
         let (from, to) = cause.jump.unwrap_or_default();

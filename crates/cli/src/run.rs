@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
+use experiments::serve::MetricsServer;
 use run::PlanSource;
 use run::{Event, Folder, RunError, RunRequest, Stop};
 use runner::seeds::{self, SeedJob};
-use serve::MetricsServer;
 
 use self::foreground::{ForegroundCommand, ForegroundView};
 use crate::arguments::{Setting, at_least_one, setting};
@@ -116,7 +116,7 @@ fn run_series(
     let mut set = options.set.clone();
     if !options.hosts.is_empty() {
         let hosts = plan::FromValue::literal(&options.hosts);
-        set.extend([("testbed".into(), ssh_backend::BACKEND.name.into()), ("ssh.hosts".into(), hosts)]);
+        set.extend([("testbed".into(), remote_backend::ssh::BACKEND.name.into()), ("ssh.hosts".into(), hosts)]);
     }
     // The link `latest` is about to move.
     let stored_run = Path::new(plan).canonicalize().ok().and_then(|file| Folder::open(file.parent()?).ok());
@@ -263,11 +263,13 @@ impl Series<'_> {
             Ok(_) => {}
             Err(diagnostics) => return failed(&RunError::Plan(diagnostics)),
         }
-        let (first, times) = (self.options.seed.unwrap_or(1), self.options.times.map_or(u64::MAX, u64::from));
+        let first = self.options.seed.unwrap_or(1);
+        let times = self.options.times.map_or(u64::MAX, u64::from);
         let has_verdict = |exit: &Exit| matches!(exit, Exit::Success | Exit::Invalid | Exit::Unknown);
         let is_last = |exit: &Exit| !has_verdict(exit) || (self.options.until_invalid && *exit == Exit::Invalid);
         let run = |job: &SeedJob<'_>| (job.seed - first < times).then(|| self.run_once(Some(job.seed), false));
-        let (mut counts, mut worst) = (Counts::default(), Exit::Success);
+        let mut counts = Counts::default();
+        let mut worst = Exit::Success;
         // Real-time runs would disturb each other, so there is one worker.
         seeds::search(first..=u64::MAX, 1, &run, &is_last, &mut |exit| {
             if has_verdict(&exit) {
@@ -292,7 +294,7 @@ pub fn show_node_exit(results: &report::RunResults) {
 }
 
 /// Names the address that gets the load, for commands that do not print the notes of their runs.
-pub fn show_chosen_addresses(plans: &[&run::PlanText]) {
+pub fn show_chosen_addresses(plans: &[&experiments::PlanText]) {
     // The first run reports a plan that is wrong.
     let plans = plans.iter().filter_map(|plan| plan.read(1).ok());
     let notes = std::collections::BTreeSet::from_iter(plans.flat_map(|plan| runner::addresses::choose(&plan.system)));
@@ -349,7 +351,7 @@ fn with_program(results: &report::RunResults) -> report::RunResults {
 pub fn plan_text(name: &str) -> Result<(String, String), RunError> {
     match base::text::read(Path::new(name)) {
         Ok(text) => Ok((name.to_string(), text)),
-        Err(error) => match registry::plans::find_text(name) {
+        Err(error) => match run::registry::plans::find_text(name) {
             Some((name, text)) => Ok((name, text.to_string())),
             None => Err(RunError::NotFound(unreadable(Path::new(name), &error).unwrap_or_else(|| unknown_plan(name)))),
         },
@@ -358,7 +360,8 @@ pub fn plan_text(name: &str) -> Result<(String, String), RunError> {
 
 /// Explains why a path that exists cannot be read as a plan.
 fn unreadable(path: &Path, error: &std::io::Error) -> Option<String> {
-    let (shown, plan_file) = (path.display(), path.join("plan.toml"));
+    let shown = path.display();
+    let plan_file = path.join("plan.toml");
     match path.is_dir() {
         true if plan_file.exists() => Some(format!("`{shown}` is a folder; its plan is `{}`", plan_file.display())),
         true => Some(format!("`{shown}` is a folder, not a plan")),
@@ -369,7 +372,7 @@ fn unreadable(path: &Path, error: &std::io::Error) -> Option<String> {
 }
 
 fn unknown_plan(name: &str) -> String {
-    let plans = registry::plans::descriptions();
+    let plans = run::registry::plans::descriptions();
     let help = plan::did_you_mean(name, plans.iter().map(|(name, _)| name.as_str()))
         .unwrap_or_else(|| "`assize list plans` shows the built-in ones".to_string());
     format!("there is no plan `{name}`, neither a file nor a built-in one; {help}")

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
-use run_index::{
+use experiments::run_index::{
     FailureGroup, IndexedRun, IndexedSearch, Metric, RunFilter, RunIndex, RunStatus, RunTrend, RunsFolder,
     SearchFailure,
 };
@@ -48,10 +48,10 @@ pub struct RunsOptions {
     #[arg(long, value_name = "NAME")]
     branch: Option<String>,
     /// Only runs since this date (UTC) or age, like `2026-11-21` or `7d`
-    #[arg(long, value_name = "TIME", value_parser = run_index::parse_time)]
+    #[arg(long, value_name = "TIME", value_parser = experiments::run_index::parse_time)]
     since: Option<String>,
     /// Only runs before this date or age
-    #[arg(long, value_name = "TIME", value_parser = run_index::parse_time)]
+    #[arg(long, value_name = "TIME", value_parser = experiments::run_index::parse_time)]
     until: Option<String>,
     /// Only the newest N runs; 0 for all [default: 20 in the table of runs, otherwise all]
     #[arg(long, short = 'n', value_name = "N")]
@@ -89,20 +89,26 @@ fn status_parser() -> impl TypedValueParser<Value = RunStatus> {
 }
 
 pub fn command(options: RunsOptions) -> CliResult {
-    let (format, is_list) =
-        (if options.json { ListFormat::Json } else { options.format }, !options.failures && !options.trends);
+    let format = if options.json { ListFormat::Json } else { options.format };
+    let is_list = !options.failures && !options.trends;
     if format == ListFormat::Csv && !is_list {
         return Err(usage("only the list of runs can be written as CSV; use `--format json`"));
     }
     let (_, index) = load(&options.runs, options.rebuild)?;
-    let mut filter = RunFilter::default();
-    (filter.words, filter.plan, filter.statuses) = (options.words, options.plan, options.status);
-    (filter.commit, filter.branch) = (options.commit, options.branch);
-    (filter.since, filter.until) = (options.since, options.until);
+    let filter = RunFilter {
+        words: options.words,
+        plan: options.plan,
+        statuses: options.status,
+        commit: options.commit,
+        branch: options.branch,
+        since: options.since,
+        until: options.until,
+    };
     let matching: Vec<&IndexedRun> = index.runs.iter().filter(|run| filter.matches(run)).collect();
     let limit = options.limit.or((is_list && format == ListFormat::Table).then_some(DEFAULT_LIMIT));
     let runs = &matching[..limit.filter(|limit| *limit > 0).unwrap_or(usize::MAX).min(matching.len())];
-    let (groups, trends) = (|| FailureGroup::from_runs(runs), || RunTrend::from_runs(&index, runs));
+    let groups = || FailureGroup::from_runs(runs);
+    let trends = || RunTrend::from_runs(&index, runs);
     // A search has no commit or time to filter by.
     let has_word =
         |it: &IndexedSearch, word: &String| it.folder.contains(word) || it.findings().any(|it| it.contains(word));
@@ -121,7 +127,7 @@ pub fn command(options: RunsOptions) -> CliResult {
     );
     match format {
         ListFormat::Table if runs.is_empty() && !searches.is_empty() => {}
-        ListFormat::Csv => print!("{}", run_index::to_csv(runs)),
+        ListFormat::Csv => print!("{}", experiments::run_index::to_csv(runs)),
         ListFormat::Json if options.failures => print_json(&groups().iter().map(failure_json).collect::<Vec<_>>()),
         ListFormat::Json if options.trends => print_json(&trends().iter().map(trend_json).collect::<Vec<_>>()),
         ListFormat::Json => print_json(&runs),
@@ -162,7 +168,7 @@ pub fn load(runs: &Path, rebuild: bool) -> CliResult<(RunsFolder, RunIndex)> {
 fn print_runs(runs: &[&IndexedRun], matching: usize) {
     let row = |run: &&IndexedRun| {
         let metric = |metric: Metric| run.metric(metric).map(|value| metric.show(value)).unwrap_or_default();
-        let reason = if run.failure_expected { "as expected".into() } else { draw::shorten(&run.reason, 60) };
+        let reason = if run.failure_expected { "as expected".into() } else { base::draw::shorten(&run.reason, 60) };
         [
             run.run.clone(),
             run.status.name().into(),
@@ -182,7 +188,8 @@ fn print_searches(searches: &[&IndexedSearch], by_failure: bool) {
     let failures = IndexedSearch::group_failures(searches);
     if by_failure && !failures.is_empty() {
         let row = |group: &Vec<(&IndexedSearch, &SearchFailure)>| {
-            let ((search, smallest), runs) = (group[0], group.iter().map(|(_, failure)| failure.runs).sum::<usize>());
+            let (search, smallest) = group[0];
+            let runs = group.iter().map(|(_, failure)| failure.runs).sum::<usize>();
             [
                 search.name.clone(),
                 runs.to_string(),
@@ -194,7 +201,7 @@ fn print_searches(searches: &[&IndexedSearch], by_failure: bool) {
         print_table(["searched", "runs", "repeat it", "failure"], failures.iter().map(row).collect());
     } else if !by_failure && !searches.is_empty() {
         let row = |it: &&IndexedSearch| {
-            let finding = draw::shorten(it.findings().next().unwrap_or_default(), 60);
+            let finding = base::draw::shorten(it.findings().next().unwrap_or_default(), 60);
             [
                 it.folder.clone(),
                 it.verdict.clone(),
@@ -218,7 +225,8 @@ fn print_failures(groups: &[FailureGroup<'_>]) {
     }
     let row = |group: &FailureGroup<'_>| {
         let runs = format!("{} of {}", group.failed.len(), group.outcomes.len());
-        let (good, bad) = (group.last_good.map(IndexedRun::short_commit), group.since.short_commit());
+        let good = group.last_good.map(IndexedRun::short_commit);
+        let bad = group.since.short_commit();
         let since = good.map_or_else(|| bad.clone(), |good| format!("{good}..{bad}"));
         let failure = group.examples().join("; ");
         [group.status.name().into(), group.plan.into(), runs, since, group.last().run.clone(), failure]
@@ -232,7 +240,8 @@ fn print_trends(trends: &[RunTrend<'_>]) {
     }
     for trend in trends {
         let label = if trend.label.is_empty() { String::new() } else { format!(" ({})", trend.label) };
-        let (runs, points) = (trend.runs.len(), trend.change_points.len());
+        let runs = trend.runs.len();
+        let points = trend.change_points.len();
         println!("{}", printable(&format!("{}{label}: valid runs {runs}, change points {points}", trend.plan)));
         let levels = trend.series.iter().map(|it| format!("{} {}", it.metric.name(), it.metric.show(it.latest())));
         println!("  now: {}", levels.collect::<Vec<_>>().join(", "));
@@ -267,7 +276,8 @@ fn failure_json(group: &FailureGroup<'_>) -> Value {
 
 fn trend_json(trend: &RunTrend<'_>) -> Value {
     let points = trend.change_points.iter().map(|point| {
-        let (before, first) = (trend.runs[point.at - 1], trend.runs[point.at]);
+        let before = trend.runs[point.at - 1];
+        let first = trend.runs[point.at];
         json!({ "run": first.run, "commit": first.commit, "previous_commit": before.commit, "changes": point.changes })
     });
     let levels = trend.series.iter().map(|series| (series.metric.name().to_string(), json!(series.latest())));

@@ -48,7 +48,7 @@ impl SchemaKind {
     pub(crate) fn file_name(self) -> &'static str {
         match self {
             SchemaKind::Plan => "assize-plan.schema.json",
-            SchemaKind::Suite => "assize-suite.schema.json",
+            SchemaKind::Suite => "assize-experiments.schema.json",
         }
     }
 
@@ -78,7 +78,7 @@ impl SchemaKind {
     fn sections(self) -> Vec<Section> {
         match self {
             SchemaKind::Plan => crate::reference::plan_sections(),
-            SchemaKind::Suite => suite::SECTIONS.to_vec(),
+            SchemaKind::Suite => experiments::suite::SECTIONS.to_vec(),
         }
     }
 }
@@ -202,9 +202,8 @@ impl Setting {
             let text = format!("{} Takes {}. Default: {}.", sentence(field.about), field.kind, field.default);
             kinds_by_text.entry(text).or_default().extend(kind);
         }
-        let paragraphs = kinds_by_text.into_iter().map(|(text, kinds)| match kinds.is_empty() {
-            true => text,
-            false => format!("With `{}`: {text}", kinds.join("`, `")),
+        let paragraphs = kinds_by_text.into_iter().map(|(text, kinds)| {
+            if kinds.is_empty() { text } else { format!("With `{}`: {text}", kinds.join("`, `")) }
         });
         Vec::from_iter(paragraphs.chain(self.about.map(sentence))).join("\n\n")
     }

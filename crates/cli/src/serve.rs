@@ -6,7 +6,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use serve::SiteServer;
+use experiments::serve::SiteServer;
 
 use crate::exit::{CliResult, Exit};
 use crate::status_line::StatusLine;
@@ -48,7 +48,9 @@ pub fn command(options: &ServeOptions) -> CliResult {
     }
     let (folder, index) = crate::runs::load(&options.runs, false)?;
     let mut line = StatusLine::new();
-    let pages = serve::export(&folder, &index, target, &mut |done, all| line.show(|| format!("{done} of {all} files")));
+    let pages = experiments::serve::export(&folder, &index, target, &mut |done, all| {
+        line.show(|| format!("{done} of {all} files"))
+    });
     drop(line);
     let first = target.join("index.html");
     println!("{} pages: {}", pages.map_err(|error| Exit::Unavailable.error(error))?, first.display());
@@ -79,7 +81,7 @@ pub fn listen(runs: &Path, port: u16, open: bool) -> CliResult {
 
 /// Writes a private page that leads to the site. Other users could read the URL on a browser's command line.
 fn write_redirect(runs: &Path, url: &str) -> std::io::Result<PathBuf> {
-    let page = std::path::absolute(runs.join("assize-serve.html"))?;
+    let page = std::path::absolute(runs.join("assize-experiments.html"))?;
     let _ = std::fs::remove_file(&page);
     let mut file = File::options().write(true).create_new(true).mode(0o600).open(&page)?;
     writeln!(file, r#"<!DOCTYPE html><meta http-equiv="refresh" content="0; url={url}"><a href="{url}">assize</a>"#)?;

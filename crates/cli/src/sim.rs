@@ -10,12 +10,12 @@ use ::sim::Transcript;
 use ::sim::explore::{Case, Finding, HistoryVerdict, Level, Run, Scope, SearchSubject, ShrinkResult, shrink};
 use base::io_error;
 use base::units::{parse_duration, show_count, show_duration};
+use local_backend::simulated::search::{SearchResult, SimulationSearch};
 use reference_system::ObjectWorkload;
 use reference_system::ReferenceProtocol;
-use registry::PROTOCOLS;
+use reference_system::built_in::PROTOCOLS;
 use run::Stop;
 use runner::folder::{create_private_folder, create_runs_folder, shell_word};
-use simulated_backend::search::{SearchResult, SimulationSearch};
 
 use crate::exit::{CliResult, Exit, stop_on_signals, unwritable, usage, write_file};
 
@@ -228,7 +228,7 @@ fn new_search<'a>(
 fn find(name: &str) -> CliResult<&'static ReferenceProtocol> {
     let mut prefix_matches = PROTOCOLS.iter().filter(|info| info.name.starts_with(name));
     let only = prefix_matches.next().filter(|_| prefix_matches.next().is_none());
-    registry::find_protocol(name).or(only).ok_or_else(|| {
+    reference_system::built_in::find_protocol(name).or(only).ok_or_else(|| {
         let known: Vec<&str> = PROTOCOLS.iter().map(|info| info.name).collect();
         usage(format!("there is no protocol `{name}`; there are {}", known.join(", ")))
     })

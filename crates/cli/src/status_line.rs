@@ -24,7 +24,8 @@ impl StatusLine {
         } else if self.term.is_term() && self.last_written.elapsed() > Duration::from_millis(100) {
             self.clear();
             eprint!("{}", console::truncate_str(&text(), crate::view::width().saturating_sub(1), ""));
-            (self.last_written, self.is_visible) = (Instant::now(), true);
+            self.last_written = Instant::now();
+            self.is_visible = true;
         }
     }
 

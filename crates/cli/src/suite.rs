@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use suite::{
+use experiments::suite::{
     CaseRecord, CaseStatus, Execution, Job, PastExecutions, Pool, Selection, Shard, Suite, SuiteError, show_seconds,
 };
 
@@ -100,10 +100,16 @@ pub struct SuiteOptions {
 
 impl CaseOptions {
     pub fn selection(&self) -> Selection {
-        let (mut selection, options) = (Selection::default(), self.clone());
-        (selection.filters, selection.exact, selection.skip) = (options.filters, options.exact, options.skip);
-        (selection.tags, selection.skip_tags) = (options.tag, options.skip_tag);
-        (selection.seed, selection.times, selection.set) = (options.seed, options.times, options.set);
+        let mut selection = Selection::default();
+        let options = self.clone();
+        selection.filters = options.filters;
+        selection.exact = options.exact;
+        selection.skip = options.skip;
+        selection.tags = options.tag;
+        selection.skip_tags = options.skip_tag;
+        selection.seed = options.seed;
+        selection.times = options.times;
+        selection.set = options.set;
         selection
     }
 
@@ -122,7 +128,8 @@ pub fn command(options: &SuiteOptions) -> CliResult {
     suite.warnings().iter().for_each(|warning| eprintln!("warning: {warning}"));
     let past = PastExecutions::from_suite(&options.cases.runs, &suite);
     let mut selection = options.cases.selection();
-    (selection.shard, selection.retries) = (options.shard, options.retries);
+    selection.shard = options.shard;
+    selection.retries = options.retries;
     for folder in past.damaged().iter().filter(|_| options.failed || options.resume) {
         eprintln!("warning: `{}` has a damaged `suite.json`, so its results are not known", folder.display());
     }
@@ -174,7 +181,7 @@ fn execute(suite: &Suite, jobs: &[Job], past: &PastExecutions, options: &SuiteOp
     let mut execution = Execution::open(suite, jobs, &options.cases.runs, past, options.resume)?;
     let cases = jobs.iter().zip(&execution.record().cases);
     let remaining: Vec<Job> = cases.filter(|(_, case)| !case.status.has_result()).map(|(job, _)| job.clone()).collect();
-    let (_, time) = suite::timetable(&with_measured_times(&remaining, past), pool.workers);
+    let (_, time) = experiments::suite::timetable(&with_measured_times(&remaining, past), pool.workers);
     let resumed =
         if remaining.len() < jobs.len() { format!("resuming, {} left of ", remaining.len()) } else { String::new() };
     println!("{}: {resumed}{}, about {}", printable(suite.name()), count(jobs), show_seconds(time.as_secs_f64()));
@@ -222,18 +229,18 @@ fn summarize(execution: &Execution<'_>, options: &SuiteOptions) {
 
 fn dry_run(jobs: &[Job], past: &PastExecutions, workers: usize) {
     let jobs = with_measured_times(jobs, past);
-    let (starts, time) = suite::timetable(&jobs, workers);
+    let (starts, time) = experiments::suite::timetable(&jobs, workers);
     println!("{:>7} {:>11}  {:10} {:8} case", "start", "takes", "testbed", "runs");
     let mut missing: BTreeMap<String, usize> = BTreeMap::new();
     for (job, start) in jobs.iter().zip(starts) {
         let start = format!("{}:{:02}", start.as_secs() / 60, start.as_secs() % 60);
-        let (takes, runs) =
-            (show_seconds(job.estimate.as_secs_f64()), if job.exclusive { "alone" } else { "parallel" });
+        let takes = show_seconds(job.estimate.as_secs_f64());
+        let runs = if job.exclusive { "alone" } else { "parallel" };
         println!("{start:>7} {takes:>11}  {:10} {runs:8} {}", job.testbed, printable(&job.id));
         job.missing().into_iter().for_each(|what| *missing.entry(what).or_default() += 1);
     }
     println!("\n{}, up to {workers} at once: about {}", count(&jobs), show_seconds(time.as_secs_f64()));
-    for (manager, names) in suite::packages(&jobs) {
+    for (manager, names) in experiments::suite::packages(&jobs) {
         println!("packages ({manager}): {}", printable(&Vec::from_iter(names).join(" ")));
     }
     for (what, cases) in missing {
@@ -243,7 +250,8 @@ fn dry_run(jobs: &[Job], past: &PastExecutions, workers: usize) {
 
 /// Replaces the estimate of each job that has passed before with the time that it took.
 fn with_measured_times(jobs: &[Job], past: &PastExecutions) -> Vec<Job> {
-    let (results, mut jobs) = (past.latest_results(), jobs.to_vec());
+    let results = past.latest_results();
+    let mut jobs = jobs.to_vec();
     for job in &mut jobs {
         let seconds = results.get(&job.id).filter(|case| !case.status.is_bad()).and_then(|case| case.seconds);
         job.estimate = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).unwrap_or(job.estimate);

@@ -48,7 +48,7 @@ pub(crate) fn is_compose_file(target: &str) -> bool {
 
 /// As in Compose, the project has the name of its folder.
 pub(crate) fn from_compose_file(file: &str) -> CliResult<String> {
-    let system = crate::new_compose::draft_with(file, compose_system::draft_system)?;
+    let system = crate::new_compose::draft_with(file, deployments::compose::draft_system)?;
     let path = Path::new(file).canonicalize().unwrap_or_default();
     let name = path.parent().and_then(Path::file_name).and_then(|name| name.to_str()).unwrap_or("compose");
     Ok(format!("name = {}\n\n{system}", string(name)))

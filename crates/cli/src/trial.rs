@@ -101,7 +101,8 @@ fn show_event(event: &Event) {
 /// `servers` has the names of the nodes, and after them those of further hosts.
 fn show_exchange(exchange: &Exchange, servers: &[String]) {
     show_notes(&exchange.notes_before);
-    let (request, value) = (exchange.invocation.request, exchange.invocation.value().recorded().clone());
+    let request = exchange.invocation.request;
+    let value = exchange.invocation.value().recorded().clone();
     let own_name = custom::name(&exchange.invocation);
     let title = match exchange.step.as_deref().or(own_name) {
         Some(name) if own_name.is_some() => format!("{name}, key {}", request.key),
@@ -140,7 +141,8 @@ fn show_notes(notes: &[String]) {
 
 /// Prints the checks of a scenario step, and the values that it extracted.
 fn show_step(step: &Datum, answer: &Answer) {
-    let (result, until) = (answer.body.recorded(), step.get("until").map(describe_checks));
+    let result = answer.body.recorded();
+    let until = step.get("until").map(describe_checks);
     if answer.completion.result == POLL_PENDING {
         return println!("  not yet: {}", printable(&until.unwrap_or_default().join(", ")));
     }
@@ -168,7 +170,8 @@ fn describe_checks(check: &Datum) -> Vec<String> {
 }
 
 fn describe(answer: &Answer) -> String {
-    let (completion, value) = (answer.completion, answer.value().recorded().clone());
+    let completion = answer.completion;
+    let value = answer.value().recorded().clone();
     let detail = if value.is_nil() { String::new() } else { format!(", {value}") };
     match completion.outcome {
         Outcome::Ok if value.is_nil() => "ok, no value".into(),

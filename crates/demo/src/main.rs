@@ -65,8 +65,10 @@ fn main() -> ExitCode {
 fn run(set: &[(String, String)]) -> CliResult {
     let source =
         PlanSource { name: "plans/raft-kv.toml", text: include_str!("../../../plans/raft-kv.toml"), set, seed: None };
-    let (plan, stop) = (REGISTRY.read_plan(&source).map_err(RunError::Plan)?, exit::stop_on_signals()?);
-    let (request, mut view) = (RunRequest::new(plan, Path::new("runs"), &stop), view::for_stdout());
+    let plan = REGISTRY.read_plan(&source).map_err(RunError::Plan)?;
+    let stop = exit::stop_on_signals()?;
+    let request = RunRequest::new(plan, Path::new("runs"), &stop);
+    let mut view = view::for_stdout();
     let results = runner::execute(&REGISTRY, request, &mut move |event| view.show(event))?;
     println!("{}\n{INSTALL_HINT}", view::summary(&results));
     Ok(exit::exit_of(results.exit_code))

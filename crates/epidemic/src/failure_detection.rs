@@ -72,7 +72,8 @@ impl Detection {
         world.run_for(period * WARMUP_PERIODS).map_err(describe)?;
         let (load, bytes) = before.rates_since(&world, members, WARMUP_PERIODS);
         notes.take();
-        let (began, before) = (world.now(), Traffic::snapshot(&world));
+        let began = world.now();
+        let before = Traffic::snapshot(&world);
         let victims: Vec<NodeId> = (0..dead).map(|index| NodeId((index * members / dead) as u16)).collect();
         victims.iter().for_each(|victim| world.crash(*victim));
         let mut progress =
@@ -86,7 +87,8 @@ impl Detection {
         }
         let busy = before.rates_since(&world, members - dead, periods);
         let DetectionProgress { suspected, known, .. } = progress;
-        let (suspected, known) = (suspected.into_values().collect(), known.into_values().collect());
+        let suspected = suspected.into_values().collect();
+        let known = known.into_values().collect();
         Ok(Detection { suspected, known, load, bytes, busy })
     }
 }
@@ -189,7 +191,8 @@ impl FalsePositives {
         }
         world.run_for(period * periods).map_err(|broken| broken.to_string())?;
         let slow: BTreeSet<NodeId> = slow.into_iter().collect();
-        let (mut accused, mut declared_dead) = (0, 0);
+        let mut accused = 0;
+        let mut declared_dead = 0;
         for (_, _, event) in notes.take() {
             match event {
                 MemberEvent::Accused(node) if !slow.contains(&node) => accused += 1,
@@ -222,7 +225,8 @@ mod tests {
     fn lifeguard_keeps_slow_members_from_declaring_others_dead() {
         let count =
             |lifeguard| FalsePositives { loss: 0.0, slow: 5, lifeguard }.count(50, 300, 1).expect("it is counted").1;
-        let (with, without) = (count(true), count(false));
+        let with = count(true);
+        let without = count(false);
         assert!(with * 4 <= without && without > 0, "{with} and {without}");
     }
 }

@@ -84,10 +84,12 @@ impl Epidemic {
         world.invoke_any(client, &rumour, Target::Only(first));
         let broken = |violation: sim::Violation| violation.to_string();
         world.run_until(ROUND, |world| !world.is_waiting(client)).map_err(broken)?;
-        let (began, before) = (world.now(), world.messages());
+        let began = world.now();
+        let before = world.messages();
         let mut heard = vec![None; members];
         heard[0] = Some(Infection { after: Duration::ZERO, round: 0, from: first });
-        let (mut left, mut rounds) = (members - 1, 0);
+        let mut left = members - 1;
+        let mut rounds = 0;
         while left > 0 && rounds < MAX_ROUNDS {
             world.run_for(ROUND).map_err(broken)?;
             rounds += 1;
@@ -154,7 +156,8 @@ mod tests {
     fn a_rumour_spreads_as_theory_says() {
         for (name, mode) in SPREAD_MODES {
             let epidemic = Epidemic::run(500, mode, 0.0, 1).expect("it spreads");
-            let (rounds, expected) = (epidemic.rounds().expect("all know"), expected(500, mode).len() as u32 - 1);
+            let rounds = epidemic.rounds().expect("all know");
+            let expected = expected(500, mode).len() as u32 - 1;
             assert!(rounds.abs_diff(expected) <= 4, "{name}: {rounds} rounds, expected {expected}");
             assert_eq!(epidemic.informed_by_round().last(), Some(&500));
             assert!(epidemic.messages >= 499, "{name}: {} messages", epidemic.messages);

@@ -58,7 +58,9 @@ impl WatchedWorld {
     /// # Errors
     /// If the number of members is out of range.
     pub fn new(settings: Settings, options: Options) -> Result<WatchedWorld, String> {
-        let (members, period, notes) = (settings.nodes, settings.period, EventLog::default());
+        let members = settings.nodes;
+        let period = settings.period;
+        let notes = EventLog::default();
         if !(2..=MAX_MEMBERS).contains(&members) {
             return Err(format!("{members} members; choose 2 to {MAX_MEMBERS}"));
         }

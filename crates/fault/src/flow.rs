@@ -148,7 +148,8 @@ impl FlowFault {
         topology: &Topology,
         fault: Option<(&FaultKind, Arc<dyn FaultEffect>)>,
     ) -> Option<Arc<dyn FaultEffect>> {
-        let (from, port) = (entry.get::<String>("from"), entry.get("port").map(|Scalar(port)| port));
+        let from = entry.get::<String>("from");
+        let port = entry.get("port").map(|Scalar(port)| port);
         let (kind, whole) = fault?;
         if from.is_none() && port.is_none() {
             return Some(whole);
@@ -189,7 +190,8 @@ impl FlowFault {
 
 /// The rules that a fault puts on the links to its target and from it.
 fn rules_between_two(entry: &Table<'_>, effect: &dyn FaultEffect) -> Option<[LinkFaults; 2]> {
-    let (cluster, targets) = (&ClusterView::new(2, None), &[NodeId(0)]);
+    let cluster = &ClusterView::new(2, None);
+    let targets = &[NodeId(0)];
     let mut rules = [LinkFaults::default(); 2];
     let actions = effect.actions(&mut FaultContext { cluster, targets, rng: &mut Seed(0).rng() });
     actions.iter().filter_map(FaultAction::link_faults).for_each(|(link, faults)| rules[link.to.index()] = faults);
@@ -431,7 +433,8 @@ mod tests {
     /// The fault of an entry, among `n1` and the role `db` of `n2` and `n3`; or the errors.
     fn read(entry: &str) -> Result<crate::FaultSpec, String> {
         let document = plan::Document::parse("plan.toml", &format!("at = [{{ at = '1s', lasts = '1s', {entry} }}]"));
-        let (document, mut topology) = (document.unwrap(), Topology::new(3));
+        let document = document.unwrap();
+        let mut topology = Topology::new(3);
         topology.roles.insert("db".into(), vec![NodeId(1), NodeId(2)]);
         topology.spared = vec![NodeId(0)];
         let schedule = Schedule::from_plan(FAULTS, &document.root(), Seed(1), Duration::from_secs(9), &topology);
@@ -444,7 +447,8 @@ mod tests {
         let spec = read(&format!("target = 'n2', from = 'n1', port = 80, {options}")).unwrap();
         let mut filter = FlowFilter::default();
         filter.begin(1, spec.flows().unwrap().flow(NodeId(1), 3, |_| None).unwrap(), 0);
-        let (n1, n2) = (Some(NodeId(0)), Some(NodeId(1)));
+        let n1 = Some(NodeId(0));
+        let n2 = Some(NodeId(1));
         [([n1, n2], [9, 80]), ([n2, n1], [80, 9]), ([n1, n2], [9, 81]), ([n2, n1], [9, 80]), ([None, n2], [9, 80])].map(
             |(hosts, ports)| {
                 let packet =
@@ -456,7 +460,8 @@ mod tests {
 
     #[test]
     fn only_the_packets_of_the_flow_are_affected() {
-        let (pass, late) = (FlowVerdict::Pass(Duration::ZERO), FlowVerdict::Pass(Duration::from_millis(8)));
+        let pass = FlowVerdict::Pass(Duration::ZERO);
+        let late = FlowVerdict::Pass(Duration::from_millis(8));
         for (options, request, reply) in [
             ("kind = 'partition'", FlowVerdict::Drop, FlowVerdict::Drop),
             ("kind = 'partition', shape = 'one-way-in'", FlowVerdict::Drop, pass),
@@ -482,8 +487,8 @@ mod tests {
     #[test]
     fn a_target_is_a_role_and_never_a_spared_node() {
         let hit = |target: &str| {
-            let (spec, cluster) =
-                (read(&format!("kind = 'kill', target = '{target}'")).unwrap(), ClusterView::new(3, None));
+            let spec = read(&format!("kind = 'kill', target = '{target}'")).unwrap();
+            let cluster = ClusterView::new(3, None);
             let all = (0..20).map(|seed| spec.actions(&cluster, &mut Seed(seed).rng()));
             let names = all.map(|actions| Vec::from_iter(actions.iter().map(ToString::to_string)).join(" and "));
             Vec::from_iter(std::collections::BTreeSet::from_iter(names))

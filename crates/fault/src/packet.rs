@@ -191,7 +191,8 @@ mod tests {
     fn reordering_has_evidence_only_if_a_packet_was_overtaken() {
         let rule = PacketRule { reorder: 1.0, hold: 10 * MS, ..PacketRule::CLEAR };
         let send_every = |gap: Duration| {
-            let (mut link, mut rng) = (PacketShaper { rule, ..PacketShaper::default() }, Seed(1).rng());
+            let mut link = PacketShaper { rule, ..PacketShaper::default() };
+            let mut rng = Seed(1).rng();
             let arrivals: Vec<Time> = (0..100).map(|n| link.arrival(Time::ZERO + n * gap, &mut rng)).collect();
             (arrivals.is_sorted(), rule.evidence(link.counters).is_some())
         };

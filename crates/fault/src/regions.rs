@@ -51,7 +51,8 @@ impl Regions {
         let members: Option<BTreeMap<String, Vec<NodeId>>> = table.need("nodes");
         let clients: Option<String> = table.get("clients");
         let matrix: Option<BTreeMap<String, BTreeMap<String, Duration>>> = table.need("round_trip");
-        let (members, matrix) = (members?, matrix?);
+        let members = members?;
+        let matrix = matrix?;
         let mut names: Vec<&str> = members.keys().chain(&clients).map(String::as_str).collect();
         names.sort_unstable();
         names.dedup();

@@ -252,7 +252,8 @@ impl<'k> Constraints<'k> {
         if let Some(node) = trigger.as_ref().and_then(|trigger| trigger.to) {
             self.check_target(entry, "to", &FaultTarget::Node(node));
         }
-        let (seed, optional) = (entry.get("seed").map(Seed), entry.get("optional") == Some(true));
+        let seed = entry.get("seed").map(Seed);
+        let optional = entry.get("optional") == Some(true);
         let fault = FaultSpec { trigger, seed, optional, ..self.fault(kind?, effect?, target?) };
         if self.check_target(entry, "target", &fault.target) {
             self.check_effect(entry, &fault);
@@ -349,7 +350,8 @@ impl<'k> Constraints<'k> {
         rng: &mut Rng,
     ) -> Option<FaultSpec> {
         for _ in 0..MAX_DRAWS {
-            let (kind, target) = (*rng.pick(kinds), rng.pick(targets).clone());
+            let kind = *rng.pick(kinds);
+            let target = rng.pick(targets).clone();
             let fault = self.fault(kind, kind.effect(|kind| (kind.draw)(random, rng))?, target);
             if !fault.is_idle(self.nodes) {
                 return Some(fault);

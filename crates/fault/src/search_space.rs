@@ -103,12 +103,13 @@ fn ranges(table: &Table<'_>, prefix: &str) -> Vec<(String, SettingRange)> {
         if table.has_tables(key) {
             return ranges(&table.section(key), &format!("{path}."));
         }
-        let range = match table.is_nested(key) {
-            true => table.get::<Vec<Scalar>>(key).map(|values| {
+        let range = if table.is_nested(key) {
+            table.get::<Vec<Scalar>>(key).map(|values| {
                 let values: Vec<String> = values.into_iter().map(|Scalar(value)| value).collect();
                 (!values.is_empty()).then_some(SettingRange::OneOf(values))
-            }),
-            false => table.get::<Scalar>(key).map(|Scalar(text)| parse_range(&text)),
+            })
+        } else {
+            table.get::<Scalar>(key).map(|Scalar(text)| parse_range(&text))
         };
         if range == Some(None) {
             let help = "write a list like `[1, 5]`, or a range like `\"1..5\"`, `\"10ms..1s\"` or `\"1kB..1MB\"`";

@@ -252,7 +252,8 @@ fn overlapping_faults_end_one_by_one() {
     for seed in 0..300 {
         let mut rng = Seed(seed).rng();
         let cluster = ClusterView::new(5, Some(NodeId(2)));
-        let (mut world, mut active_faults) = (FakeTestbed::new(5), ActiveFaults::default());
+        let mut world = FakeTestbed::new(5);
+        let mut active_faults = ActiveFaults::default();
         let mut active: BTreeMap<u32, Vec<FaultAction>> = BTreeMap::new();
         for id in 0..20 {
             if rng.chance(0.6) {
@@ -291,16 +292,21 @@ fn assert_is_what_faults_ask_for(world: &FakeTestbed, active: &BTreeMap<u32, Vec
 
 #[test]
 fn a_link_with_loss_and_jitter_keeps_its_word() {
-    let (delay, jitter) = (Duration::from_millis(20), Duration::from_millis(5));
+    let delay = Duration::from_millis(20);
+    let jitter = Duration::from_millis(5);
     let rule = LinkRule { loss: 0.2, delay, jitter, ..LinkRule::CLEAR };
     let mut rng = Seed(9).rng();
-    let (mut lost, mut sum, mut least, mut most) = (0u32, Duration::ZERO, Duration::MAX, Duration::ZERO);
+    let mut lost = 0u32;
+    let mut sum = Duration::ZERO;
+    let mut least = Duration::MAX;
+    let mut most = Duration::ZERO;
     for _ in 0..100_000 {
         match rule.fate(&mut rng) {
             Delivery::Drop => lost += 1,
             Delivery::Deliver { after } => {
                 sum += after;
-                (least, most) = (least.min(after), most.max(after));
+                least = least.min(after);
+                most = most.max(after);
             }
         }
     }
@@ -454,7 +460,8 @@ fn every_random_schedule_is_healed_before_the_end_and_never_overlaps() {
         let mut rng = Rng::new(Seed(seed));
         let load = Duration::from_millis(rng.within(3_000..=120_000));
         let recover = Duration::from_millis(rng.within(500..=5_000));
-        let (gap, lasts) = (rng.within(100..=3000), rng.within(100..=3000));
+        let gap = rng.within(100..=3000);
+        let lasts = rng.within(100..=3000);
         let text = format!(
             "[faults]\nrecover = '{}ms'\n[faults.random]\ngap = '{gap}ms..{}ms'\nlasts = '{lasts}ms..{}ms'\nkinds = ['kill', 'pause', 'partition', 'delay', 'loss']\ntargets = ['leader', 'random', 'minority']",
             recover.as_millis(),

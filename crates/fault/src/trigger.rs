@@ -115,7 +115,8 @@ impl Trigger {
     /// Reads the trigger of an entry, if it has one. Errors are reported to the table.
     pub(crate) fn from_plan(entry: &Table<'_>, until: Duration) -> Option<Trigger> {
         let calls = Vec::from_iter(EventKind::NAMES.into_iter().filter(|(_, event)| event.needs_tracer()));
-        let (before, after) = (entry.choice("before", &calls), entry.choice("after", &EventKind::NAMES));
+        let before = entry.choice("before", &calls);
+        let after = entry.choice("after", &EventKind::NAMES);
         if !Trigger::is_named(entry) {
             return None;
         }
@@ -125,16 +126,19 @@ impl Trigger {
         }
         let nth = read_nth(entry);
         let matching = read(entry);
-        let (node, targets_event_node) = (entry.get("node"), !entry.keys().contains(&"target"));
+        let node = entry.get("node");
+        let targets_event_node = !entry.keys().contains(&"target");
         let event = before.or(after)?;
-        let (following, from_start) = (entry.get::<String>("following"), entry.get("from_start") == Some(true));
+        let following = entry.get::<String>("following");
+        let from_start = entry.get("from_start") == Some(true);
         if following.is_some() && !event.is_file_call() {
             entry.error("following", format!("`{path}.following` is only for calls on files"), "take it out");
         }
         if from_start && entry.get::<Duration>("at").is_some_and(|at| !at.is_zero()) {
             entry.error("at", format!("`{path}` has both `at` and `from_start`"), "take one of them out");
         }
-        let (before, pattern) = (before.is_some(), entry.get("pattern"));
+        let before = before.is_some();
+        let pattern = entry.get("pattern");
         let to = if event == EventKind::Call { entry.get("to") } else { None };
         let call = if event == EventKind::Call { entry.get("call") } else { None };
         Some(Trigger {
@@ -321,7 +325,9 @@ pub fn pattern_of(subject: &str) -> String {
     let end = subject.char_indices().nth(MAX_SUBJECT_CHARACTERS).map(|(end, _)| end);
     // A word that is cut may have lost its digit.
     let kept = end.map_or(subject, |end| subject[..end].trim_end_matches(char::is_alphanumeric));
-    let (mut pattern, mut separators, mut in_wildcard) = (String::from("^"), String::new(), false);
+    let mut pattern = String::from("^");
+    let mut separators = String::new();
+    let mut in_wildcard = false;
     for piece in kept.split_inclusive(|c: char| !c.is_alphanumeric()) {
         let word = piece.trim_end_matches(|c: char| !c.is_alphanumeric());
         if !word.is_empty() {

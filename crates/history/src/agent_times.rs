@@ -106,17 +106,21 @@ pub fn open_as_measured(path: &Path) -> Result<Option<History>, OpenError> {
         return Ok(None);
     }
     let mut operations = Collector::with_capacity(0);
-    let (mut current, mut entries, mut record) = (PathBuf::new(), Vec::new().into_iter().peekable(), 0);
+    let mut current = PathBuf::new();
+    let mut entries = Vec::new().into_iter().peekable();
+    let mut record = 0;
     for path in segment::paths(&dir)? {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let side_file = dir.join(name.split('-').next().unwrap_or_default()).with_extension(EXTENSION);
         if side_file != current {
-            (entries, record) = (read_entries(&side_file)?.into_iter().peekable(), 0);
+            entries = read_entries(&side_file)?.into_iter().peekable();
+            record = 0;
             current = side_file;
         }
         segment::read(&path, |mut operation| {
             if let Some([_, sent, done]) = entries.next_if(|entry| entry[0] == record) {
-                (operation.sent, operation.done) = (Time(sent), Time(done));
+                operation.sent = Time(sent);
+                operation.done = Time(done);
             }
             if operation.sent != Time::MAX {
                 operations.push(operation);

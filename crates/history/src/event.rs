@@ -590,7 +590,8 @@ impl<'a> Pairing<'a> {
             return Err(EventError::new(row.at, message));
         }
         if row.kind == EventKind::Ok && !self.events.has_own_functions {
-            let (invocation, completion) = (self.events.get(pair.invoke as usize), self.events.get(index as usize));
+            let invocation = self.events.get(pair.invoke as usize);
+            let completion = self.events.get(index as usize);
             if let Some(message) = self.replies.mismatch(invocation, completion) {
                 return Err(EventError::new(row.at, message));
             }

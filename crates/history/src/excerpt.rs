@@ -41,7 +41,8 @@ mod tests {
     fn long_values_are_cut_and_the_sentence_around_them_stays() {
         assert_eq!(excerpt("p0 read 4"), "p0 read 4");
         let sentence = |middle: &str| format!("p0 read {0}{middle}{0} too late", "é".repeat(50_000));
-        let (a, b) = (excerpt(&sentence("a")).into_owned(), excerpt(&sentence("b")).into_owned());
+        let a = excerpt(&sentence("a")).into_owned();
+        let b = excerpt(&sentence("b")).into_owned();
         assert!(a.starts_with("p0 read éé") && a.ends_with("éé too late") && a.contains("200001 bytes"), "{a}");
         assert!(a.len() < 200 && a != b, "{a}\n{b}");
         assert_eq!(excerpt(&a), a);

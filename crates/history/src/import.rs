@@ -159,7 +159,8 @@ fn skip_malformed_operations(events: &mut Events, problems: &mut SkippedErrors) 
     let uses_only = |names: &[&str]| events.functions().all(|name| names.contains(&name));
     let has_other_ops = ["send", "poll", "read", "write"].iter().any(|name| events.contains_text(name));
     let has_lists = events.contains_text("append");
-    let (registers, transactions) = (uses_only(&["read", "write", "cas"]), uses_only(&["txn"]) && !has_other_ops);
+    let registers = uses_only(&["read", "write", "cas"]);
+    let transactions = uses_only(&["txn"]) && !has_other_ops;
     loop {
         let error = match (registers, transactions) {
             (true, _) => crate::register::from_events(events).err(),
@@ -215,7 +216,8 @@ pub(crate) fn malformed(path: &Path, format: Format, error: EventError) -> OpenE
 fn line_and_column_in(text: impl Read, at: usize) -> std::io::Result<(usize, usize)> {
     let mut before = text.take(at as u64);
     let mut chunk = vec![0; 1 << 16];
-    let (mut line, mut column) = (1, 1);
+    let mut line = 1;
+    let mut column = 1;
     loop {
         let length = before.read(&mut chunk)?;
         if length == 0 {

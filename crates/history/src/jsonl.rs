@@ -92,7 +92,8 @@ pub(crate) fn is_of_registers(start: &[u8]) -> bool {
 /// keys and times; [`import`](crate::import) reads those.
 pub(crate) fn read(window: Window<'_>, problems: &mut SkippedErrors) -> Result<Option<History>, ReadError> {
     let mut operations = Collector::with_capacity(0);
-    let (mut reader, mut keys) = (JsonlReader::default(), KeyCache::new(&FIELDS));
+    let mut reader = JsonlReader::default();
+    let mut keys = KeyCache::new(&FIELDS);
     let mut needs_import = false;
     window.lines(problems, &mut |at, line| {
         if needs_import {

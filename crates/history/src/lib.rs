@@ -20,6 +20,8 @@
 //! - [`txn`]: transactions and their micro-operations, as the isolation checkers read them.
 //! - [`jsonl`], [`edn`]: the text formats that `export` writes and [`History::open`] reads.
 //! - [`csv`]: one line per operation, for spreadsheets.
+//!
+//! [`verdicts`] has the words that all checkers share: verdicts, options and kinds of anomalies.
 
 mod admin;
 pub mod agent_times;
@@ -53,6 +55,7 @@ pub mod responses;
 pub mod segment;
 mod tail;
 pub mod txn;
+pub mod verdicts;
 
 pub use admin::{AdminAction, AdminOperation};
 pub use datum::Datum;

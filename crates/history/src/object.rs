@@ -227,7 +227,9 @@ impl Objects {
 
     /// The operations at these indices, with all lists.
     pub fn part(&self, indices: &[u32]) -> Objects {
-        let (names, keys, labels) = (self.names.clone(), self.keys.clone(), self.labels.clone());
+        let names = self.names.clone();
+        let keys = self.keys.clone();
+        let labels = self.labels.clone();
         let mut part = Objects { names, keys, labels, settled: self.settled, ..Objects::default() };
         for call in indices.iter().filter_map(|&i| self.calls.get(i as usize)) {
             part.push(*call, self.list(call));

@@ -319,7 +319,8 @@ impl Operation {
     /// An operation of the load phase that was sent to the first node when it was due.
     #[inline]
     pub fn new(process: u32, request: Request, (sent, done): (Time, Time), completion: Completion) -> Operation {
-        let (process, node) = (ProcessId(process), NodeId(0));
+        let process = ProcessId(process);
+        let node = NodeId(0);
         Operation { process, node, request, due: sent, sent, done, completion, phase: Phase::Load }
     }
 

@@ -184,7 +184,8 @@ pub fn read(bytes: &[u8; SIZE]) -> Result<Option<Operation>, String> {
     let function = Function::from_code(bytes[62]).ok_or_else(|| format!("function code {}", bytes[62]))?;
     let phase = Phase::from_code(bytes[63] >> 4 & 3).ok_or_else(|| format!("phase code {}", bytes[63] >> 4 & 3))?;
     let BodyOffsets { argument, result } = bodies(bytes);
-    let (argument, result) = (argument.map_or(u64_at(bytes, 24), |_| NIL), result.map_or(u64_at(bytes, 40), |_| NIL));
+    let argument = argument.map_or(u64_at(bytes, 24), |_| NIL);
+    let result = result.map_or(u64_at(bytes, 40), |_| NIL);
     let completion = match status {
         Status::Ok => Completion { outcome: Outcome::Ok, result, error },
         Status::Fail => Completion { outcome: Outcome::Fail, result, error },
@@ -192,7 +193,8 @@ pub fn read(bytes: &[u8; SIZE]) -> Result<Option<Operation>, String> {
         Status::NeverSent => Completion::fail(ErrorKind::NeverSent),
         Status::Claimed | Status::Empty => Completion::info(ErrorKind::Abandoned),
     };
-    let (key, expected) = (u32_at(bytes, 52), u64_at(bytes, 32));
+    let key = u32_at(bytes, 52);
+    let expected = u64_at(bytes, 32);
     Ok(Some(Operation {
         process: ProcessId(u32_at(bytes, 48)),
         node: NodeId(u16::from_le_bytes([bytes[60], bytes[61]])),

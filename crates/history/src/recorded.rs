@@ -35,11 +35,13 @@ fn segments(path: &Path) -> Result<(PathBuf, Vec<PathBuf>), OpenError> {
 /// If the first segment cannot be read.
 pub fn is_of_registers(path: &Path) -> Result<bool, OpenError> {
     let (_, paths) = segments(path)?;
-    let (mut has_records, mut has_non_register) = (false, false);
+    let mut has_records = false;
+    let mut has_non_register = false;
     // With load agents, the first writers may have recorded nothing.
     for path in &paths {
         segment::read_first(path, |operation| {
-            (has_records, has_non_register) = (true, !Function::OF_REGISTERS.contains(&operation.request.function));
+            has_records = true;
+            has_non_register = !Function::OF_REGISTERS.contains(&operation.request.function);
             !has_non_register
         })?;
         if has_records {
@@ -147,7 +149,8 @@ struct EventsBuilder {
 impl EventsBuilder {
     fn new() -> EventsBuilder {
         let mut events = Events::default();
-        let (node, phase) = (events.arena.symbol("node"), events.arena.symbol("phase"));
+        let node = events.arena.symbol("node");
+        let phase = events.arena.symbol("phase");
         EventsBuilder { events, intervals: Vec::new(), rows: Vec::new(), node, phase, keyed: false }
     }
 
@@ -160,18 +163,22 @@ impl EventsBuilder {
         if operation.was_never_sent() {
             return Ok(());
         }
-        let (request, completion) = (&operation.request, &operation.completion);
+        let request = &operation.request;
+        let completion = &operation.completion;
         let argument = match offsets.argument {
             Some(offset) => self.text(bodies, offset)?,
             None if request.function == Function::Cas => self.pair(request.expected, request.argument)?,
             None => self.number(request.argument)?,
         };
-        let (sent, process) = (operation.sent.nanos(), operation.process.0);
+        let sent = operation.sent.nanos();
+        let process = operation.process.0;
         let function = self.events.arena.symbol(request.function.name());
         let mut row = Row::new(0, EventKind::Invoke, function, process);
         // Non-zero, to mark that the event has a value.
         row.value_offset = 1;
-        (row.time, row.value, row.extra) = (sent, argument, self.extra(operation)?);
+        row.time = sent;
+        row.value = argument;
+        row.extra = self.extra(operation)?;
         row.key = self.number(u64::from(request.key))?;
         self.keyed |= request.key > 0;
         let kind = match completion.outcome {

@@ -338,7 +338,8 @@ impl Prefaulter {
         let mut spare_segment = None;
         while !self.shared.stop.load(Ordering::Relaxed) {
             let position = self.shared.position.load(Ordering::Relaxed);
-            let (segment, used) = ((position >> 32) as usize, position as u32 as usize);
+            let segment = (position >> 32) as usize;
+            let used = position as u32 as usize;
             // At most one segment is in the channel, and one more waits here.
             if spare_segment.is_none() && self.maps.len() <= segment + 1 {
                 let created = self.factory.create(self.maps.len() as u32);

@@ -65,7 +65,8 @@ pub fn is_keyed(events: &Events) -> bool {
         return false;
     }
     let mut functions = FunctionCache::default();
-    let (mut tuples, mut has_unkeyed_read) = (0, false);
+    let mut tuples = 0;
+    let mut has_unkeyed_read = false;
     for event in events.iter() {
         let function = event.parse_function(&mut functions, register_function);
         let invokes_read = function == Some(Function::Read) && event.kind() == EventKind::Invoke;

@@ -137,11 +137,13 @@ impl Tail {
         let mut newest = None;
         while let Some(capacity) = self.capacity()? {
             if self.index == capacity {
-                (self.segment, self.index) = (self.segment + 1, 0);
+                self.segment += 1;
+                self.index = 0;
                 continue;
             }
             let Some(RecordSnapshot { operation, ended, bodies }) = self.peek(self.segment, self.index)? else { break };
-            let (segment, index) = (self.segment, self.index);
+            let segment = self.segment;
+            let index = self.index;
             self.index += 1;
             if operation.was_never_sent() {
                 continue;

@@ -102,7 +102,8 @@ impl<End> Connection<End> {
             match transport.send(end, &self.outgoing[self.written..]) {
                 Ok(None | Some(0)) => return Liveness::Alive,
                 Ok(Some(count)) => {
-                    (self.any_sent, self.last_write_sent) = (true, true);
+                    self.any_sent = true;
+                    self.last_write_sent = true;
                     self.written += count;
                 }
                 Err(_) => return Liveness::Broken,
@@ -137,7 +138,9 @@ impl<End> Connection<End> {
         self.outgoing.clear();
         self.written = 0;
         self.incoming.clear();
-        (self.any_sent, self.last_write_sent, self.orderly) = (false, false, false);
+        self.any_sent = false;
+        self.last_write_sent = false;
+        self.orderly = false;
     }
 
     pub(crate) fn failed(&mut self, now: Time) {

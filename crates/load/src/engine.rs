@@ -92,7 +92,8 @@ impl Engine {
         recorder: impl Into<Option<Recorder>>,
         epoch: Instant,
     ) -> io::Result<Engine> {
-        let (endpoints, programs) = (options.endpoints.clone(), options.programs.take());
+        let endpoints = options.endpoints.clone();
+        let programs = options.programs.take();
         let sockets = Sockets::new(endpoints, programs, options.timeout, epoch)?;
         Engine::with_transport(sockets, options, recorder)
     }
@@ -120,7 +121,8 @@ impl<W: Transport> Engine<W> {
         shard: Shard,
     ) -> io::Result<Engine<W>> {
         let clients = options.make_clients(shard)?;
-        let (endpoints, groups) = (options.endpoints.len(), clients.len());
+        let endpoints = options.endpoints.len();
+        let groups = clients.len();
         let nodes = endpoints.saturating_sub(clients[0].extra_endpoints()).max(1);
         let balance_seed = options.seed.derive("balance").nth(u64::from(shard.first));
         Ok(Engine {
@@ -297,8 +299,10 @@ struct TickWindow {
 
 impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
     fn new(engine: &'e mut Engine<W>, stage: Stage<'s>, start: Time) -> io::Result<Self> {
-        let (base, count) = (engine.next_index, engine.processes.count());
-        let (phase, drain) = (stage.phase, stage.drain);
+        let base = engine.next_index;
+        let count = engine.processes.count();
+        let phase = stage.phase;
+        let drain = stage.drain;
         let (mut source, generator) = Sources::new(stage, start, base, count, engine.shard)?;
         source.limit_rotation(engine.rotation);
         // Each further pair of a process and a node may start a client program. Waiting is cheaper in virtual time.
@@ -310,7 +314,8 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
             source.resume(paused, start);
         }
         engine.servers = vec![ServerReport::default(); if engine.balancer.is_some() { engine.nodes } else { 0 }];
-        (engine.answers, engine.network.stats) = (vec![None; source.length()], ClientStats::default());
+        engine.answers = vec![None; source.length()];
+        engine.network.stats = ClientStats::default();
         let window = TickWindow { since: start, offered: 0, answered: 0, latency: Histogram::new() };
         let report = StageReport::new(phase, start, source.length());
         Ok(ActiveStage {
@@ -430,7 +435,9 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
         };
         let engine = &mut *self.engine;
         let process = engine.processes.get(next.process);
-        let (group, id, free_since) = (process.group, process.id, process.free_since);
+        let group = process.group;
+        let id = process.id;
+        let free_since = process.free_since;
         engine.network.set_process(group, process.number);
         let token = engine.processes.token(next.process);
         let sent = engine.network.now();
@@ -451,7 +458,8 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
         let invocation = needs_response.then(|| Box::new(invocation));
         let balanced = (list_index.is_none() && engine.balancer.is_some()).then(|| target.node_or(NodeId(0)));
         let function = claim.request.function;
-        let (first_byte, deadline) = (None, sent + engine.timeout);
+        let first_byte = None;
+        let deadline = sent + engine.timeout;
         let in_flight =
             InFlight { due, sent, node, slot, list_index, invocation, balanced, function, first_byte, deadline };
         engine.processes.begin(next.process, in_flight);

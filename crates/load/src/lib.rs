@@ -35,8 +35,11 @@
 //! of 50 µs would become the median lateness. It may spin for the last stretch if a core is free. A
 //! wake-up costs more than a request, so responses that the kernel timestamps are read at the next
 //! arrival.
+//!
+//! [`agents`] sends the load from several hosts, on which [`remote`] starts copies of assize.
 
 mod admin_client;
+pub mod agents;
 mod connection;
 mod engine;
 mod filter;
@@ -50,6 +53,7 @@ mod pauses;
 mod pools;
 mod processes;
 mod program;
+pub mod remote;
 mod report;
 mod settings;
 mod shard;

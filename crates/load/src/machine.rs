@@ -30,7 +30,8 @@ impl SchedulerStats {
         let sched = fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
         let mut numbers = sched.split_whitespace().filter_map(|word| word.parse::<u64>().ok());
         let mut nanos = || Duration::from_nanos(numbers.next().unwrap_or(0));
-        let (cpu, run_queue) = (nanos(), nanos());
+        let cpu = nanos();
+        let run_queue = nanos();
         SchedulerStats { cpu, run_queue, slices: numbers.next().unwrap_or(0), stolen: stolen() }
     }
 

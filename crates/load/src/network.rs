@@ -399,7 +399,8 @@ impl<W: Transport> Network<W> {
     }
 
     fn deliver(&mut self, connection: u32, count: usize) -> io::Result<()> {
-        let (now, arrived) = (self.transport.now(), self.transport.arrived());
+        let now = self.transport.now();
+        let arrived = self.transport.arrived();
         let (group, node) = self.group_and_node(connection);
         let client = &mut self.clients[group as usize];
         let link = &mut self.connections[connection as usize];
@@ -419,7 +420,8 @@ impl<W: Transport> Network<W> {
         self.is_timestamped = arrived.is_some();
         if let Some(arrived) = arrived {
             for completion in &mut self.completed[before..] {
-                (completion.done, completion.is_timestamped) = (arrived.min(now), true);
+                completion.done = arrived.min(now);
+                completion.is_timestamped = true;
             }
         }
         Ok(())
@@ -439,7 +441,8 @@ impl<W: Transport> Network<W> {
         let link = &mut self.connections[connection as usize];
         link.failed(self.transport.now());
         let rest = std::mem::take(&mut link.incoming);
-        let (unsent, last_unsent) = (!link.any_sent, !link.last_write_sent);
+        let unsent = !link.any_sent;
+        let last_unsent = !link.last_write_sent;
         let end = ConnectionEnd { unsent, last_unsent, orderly: link.orderly, rest: &rest };
         self.close(connection);
         let (group, node) = self.group_and_node(connection);

@@ -109,9 +109,10 @@ pub struct ServerReport {
 impl ServerReport {
     pub(crate) fn add(&mut self, completion: &Completion, latency: Duration) {
         self.counts.add(completion);
-        match completion.is_answer() && completion.error != ErrorKind::Unexpected {
-            true => self.latency.record(latency.as_nanos() as u64),
-            false => self.latency.record_infinite(),
+        if completion.is_answer() && completion.error != ErrorKind::Unexpected {
+            self.latency.record(latency.as_nanos() as u64)
+        } else {
+            self.latency.record_infinite()
         }
     }
 

@@ -245,7 +245,8 @@ impl<'a> Source<'a> {
             Limit::Time(duration) => (start + duration, u64::MAX),
             Limit::Operations(max_operations) => (Time::MAX, shard.share(max_operations)),
         };
-        let (waits, shape) = (shape.is_some(), shape.cloned().unwrap_or_default());
+        let waits = shape.is_some();
+        let shape = shape.cloned().unwrap_or_default();
         let max_operations = shape.count.map_or(max_operations, |count| max_operations.min(shard.share(count)));
         let graceful = GracefulStop { deadline: end + shape.graceful_stop, waits, busy: 0 };
         let load = LoadState { start, end, max_operations, base, shard, pauses: Pauses::default(), graceful };

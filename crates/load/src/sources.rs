@@ -52,7 +52,8 @@ impl<'a> Sources<'a> {
         processes: usize,
         shard: Shard,
     ) -> io::Result<(Sources<'a>, Option<&'a mut dyn Generator>)> {
-        let (parts, waiting) = (Vec::new(), Vec::new());
+        let parts = Vec::new();
+        let waiting = Vec::new();
         let mut sources =
             Sources { parts, waiting, deadline: start, min_end: start, shard, base, numbered: 0, is_mixed: false };
         let has_own_loads = |generator: &dyn Generator| generator.sessions().is_some_and(|it| !it.loads().is_empty());
@@ -71,8 +72,8 @@ impl<'a> Sources<'a> {
                 sources.deadline = start + length;
                 sources.begin_waiting(start)?;
                 if sessions.has_shared_load() {
-                    let (load, range) =
-                        ((profile, Limit::Time(length), shape), shard.share(first) as u32..processes as u32);
+                    let load = (profile, Limit::Time(length), shape);
+                    let range = shard.share(first) as u32..processes as u32;
                     let source = Source::for_load(load, start, UNNUMBERED, range.len(), shard.counted_from(first))?;
                     sources.parts.push(Part { source, processes: range, load: None });
                 }
@@ -96,7 +97,8 @@ impl<'a> Sources<'a> {
             self.waiting.iter().position(|(_, load, _)| self.ready_at(load).is_some_and(|it| it <= now))
         {
             let (index, ScenarioLoad { profile, shape, start, lasts, processes, .. }, first) = self.waiting.remove(at);
-            let (start, shard) = ((now + start).min(self.deadline), self.shard);
+            let start = (now + start).min(self.deadline);
+            let shard = self.shard;
             let range = shard.share(first) as u32..shard.share(first + processes as u64) as u32;
             let limit = Limit::Time(self.deadline.since(start).min(lasts.unwrap_or(Duration::MAX)));
             let load = (&profile, limit, Some(&shape));

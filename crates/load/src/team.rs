@@ -271,7 +271,8 @@ impl Drop for PanicGuard<'_> {
 
 /// Merges the last tick of every engine.
 fn merged(tick: &Tick, latency: &Histogram, windows: &[Window]) -> Tick {
-    let (mut tick, mut latency) = (tick.clone(), latency.clone());
+    let mut tick = tick.clone();
+    let mut latency = latency.clone();
     for window in windows {
         let window = window.lock().unwrap_or_else(PoisonError::into_inner);
         let Some((other, other_latency)) = &*window else { continue };

@@ -37,7 +37,8 @@ impl ReceiveClock {
         let wall = clock_gettime(ClockId::Realtime);
         let offset = nanos(wall.tv_sec, wall.tv_nsec) - now().0 as i64;
         self.is_steady = offset.abs_diff(self.offset) < CLOCK_JUMP_NS;
-        (self.previous_offset, self.offset) = (self.offset, offset);
+        self.previous_offset = self.offset;
+        self.offset = offset;
     }
 
     fn time(&self, stamp: libc::timespec) -> Option<Time> {
@@ -75,8 +76,10 @@ pub(crate) fn receive(
     let mut bytes = libc::iovec { iov_base: buffer.as_mut_ptr().cast(), iov_len: buffer.len() };
     // SAFETY: all zeros is a valid message header: it points nowhere.
     let mut message: libc::msghdr = unsafe { mem::zeroed() };
-    (message.msg_iov, message.msg_iovlen) = (&raw mut bytes, 1);
-    (message.msg_control, message.msg_controllen) = (control.as_mut_ptr().cast(), size_of::<ControlBuffer>() as _);
+    message.msg_iov = &raw mut bytes;
+    message.msg_iovlen = 1;
+    message.msg_control = control.as_mut_ptr().cast();
+    message.msg_controllen = size_of::<ControlBuffer>() as _;
     // SAFETY: the header points to `buffer` and `control` with their lengths, which live until the
     // call returns.
     let count = unsafe { libc::recvmsg(socket.as_raw_fd(), &raw mut message, libc::MSG_DONTWAIT) };
@@ -124,7 +127,8 @@ mod tests {
 
     #[test]
     fn a_small_correction_of_the_wall_clock_makes_no_answer_earlier() {
-        let (at, stamp) = (1_000_000, libc::timespec { tv_sec: 0, tv_nsec: 5_000_000 });
+        let at = 1_000_000;
+        let stamp = libc::timespec { tv_sec: 0, tv_nsec: 5_000_000 };
         for (previous_offset, offset) in [(at, at + 20_000), (at + 20_000, at)] {
             let clock = ReceiveClock { offset, previous_offset, is_steady: true };
             assert_eq!(clock.time(stamp), Some(Time(4_000_000)), "{previous_offset}, then {offset}");

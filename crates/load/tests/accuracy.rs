@@ -60,7 +60,8 @@ fn percentiles_and_rate_are_those_of_the_script() {
     let report = comes_true(
         || run(&server, Profile::constant(2000.0), ms(1500), |_| {}),
         |report| {
-            let (p50, p99) = (quantile_ms(report, 0.5), quantile_ms(report, 0.99));
+            let p50 = quantile_ms(report, 0.5);
+            let p99 = quantile_ms(report, 0.99);
             (1.0..1.3).contains(&p50) && (5.0..5.5).contains(&p99) && report.achieved_per_s() > 1950.0
         },
     );

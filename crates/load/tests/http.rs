@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use base::Seed;
+use drivers::http::http_client::HttpClient;
+use drivers::http::http_template::{TemplateExchange, Templates};
 use history::{Completion, Outcome, Phase, Request};
-use http_driver::http_client::HttpClient;
-use http_driver::http_template::{TemplateExchange, Templates};
 use load::{Control, Engine, EngineOptions, Limit, OutcomeCounts, Stage, Work};
 use proto::Target;
 use testkit::http::{HttpRequest, Server, Store, Then};

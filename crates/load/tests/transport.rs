@@ -130,7 +130,9 @@ impl Transport for Fake {
 
 fn options(nodes: Vec<SocketAddr>, processes: usize) -> EngineOptions {
     let mut options = EngineOptions::new(nodes, move |_| Box::new(ToyClient::new(processes)));
-    (options.processes, options.target, options.timeout) = (processes, TargetPolicy::Fixed, ms(200));
+    options.processes = processes;
+    options.target = TargetPolicy::Fixed;
+    options.timeout = ms(200);
     options
 }
 

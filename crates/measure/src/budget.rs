@@ -54,7 +54,8 @@ fn largest(most: u64, is_allowed: impl Fn(u64) -> bool) -> Option<u64> {
     if !is_allowed(0) {
         return None;
     }
-    let (mut low, mut high) = (0, most);
+    let mut low = 0;
+    let mut high = most;
     while low < high {
         let middle = low + (high - low).div_ceil(2);
         if is_allowed(middle) {

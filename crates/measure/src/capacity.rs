@@ -380,7 +380,9 @@ mod tests {
 
     #[test]
     fn with_noise_19_of_20_results_are_just_below_the_limit() {
-        let (mut above, mut far_below, mut tries) = (0, 0, 0);
+        let mut above = 0;
+        let mut far_below = 0;
+        let mut tries = 0;
         for seed in 0..1000 {
             let mut rng = Seed(seed).rng();
             let limit = 10f64.powf(2.0 + 3.0 * rng.unit());

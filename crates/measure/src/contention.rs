@@ -146,7 +146,9 @@ impl Contention {
         if self.intervals.iter().all(|interval| interval.stall == 0.0) {
             return false;
         }
-        let (mut count, mut in_time, mut fastest) = (0, 0, Duration::MAX);
+        let mut count = 0;
+        let mut in_time = 0;
+        let mut fastest = Duration::MAX;
         let mut slow = Vec::new();
         for operation in operations {
             let latency = match (operation.completion.outcome, operation.completion.error) {
@@ -165,10 +167,7 @@ impl Contention {
             };
             count += 1;
             fastest = fastest.min(latency);
-            match latency <= limit {
-                true => in_time += 1,
-                false => slow.push(Span { start: operation.due, end: operation.done }),
-            }
+            if latency <= limit { in_time += 1 } else { slow.push(Span { start: operation.due, end: operation.done }) }
         }
         slow.sort_by_key(|request| request.start);
         // With a longer limit, an operation that timed out would count as in time without any stall.

@@ -91,11 +91,14 @@ mod tests {
     fn the_least_latency_is_never_above_that_of_a_punctual_generator() {
         for seed in 0..200 {
             let mut rng = Rng::new(Seed(seed));
-            let (count, scale, stalls) = (1 + rng.below(500), 1 + rng.below(20 * MS), 1 + rng.below(100));
+            let count = 1 + rng.below(500);
+            let scale = 1 + rng.below(20 * MS);
+            let stalls = 1 + rng.below(100);
             let service = Vec::from_iter((0..count).map(|_| rng.below(10 * MS)));
             let late = Vec::from_iter((0..count).map(|_| if rng.below(stalls) == 0 { rng.below(scale) } else { 0 }));
             let measured = histogram(service.iter().zip(&late).map(|(service, late)| service + late));
-            let (service, none) = (histogram(service), Histogram::new());
+            let service = histogram(service);
+            let none = Histogram::new();
             let error_bar = ErrorBar::new([&histogram(late), &none], &none, &service);
             for quantile in [0.5, 0.99, 1.0] {
                 let punctual = service.percentile(quantile).expect("there are operations").micros();
@@ -108,7 +111,8 @@ mod tests {
     #[test]
     fn one_long_stall_does_not_excuse_a_server_that_is_always_slow() {
         let late = || (0..1000).map(|index| if index < 5 { 500 * MS } else { MS });
-        let (service, none) = (histogram([150 * MS; 1000]), Histogram::new());
+        let service = histogram([150 * MS; 1000]);
+        let none = Histogram::new();
         let error_bar = ErrorBar::new([&histogram(late()), &none], &none, &service);
         let least = error_bar.least_latency(&histogram(late().map(|late| late + 150 * MS)), 0.99);
         assert!((149e3..151e3).contains(&least.micros()), "{least}");
@@ -136,7 +140,8 @@ mod tests {
 
     #[test]
     fn a_saturated_generator_answers_for_its_queue() {
-        let (late, waiting) = (histogram([MS; 100]), histogram([900 * MS; 100]));
+        let late = histogram([MS; 100]);
+        let waiting = histogram([900 * MS; 100]);
         let error_bar = ErrorBar::new([&late, &Histogram::new()], &waiting, &histogram([MS; 100]));
         assert!(error_bar.least_latency(&histogram([902 * MS; 100]), 0.99).micros() < 2e3);
     }

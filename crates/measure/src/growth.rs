@@ -163,8 +163,8 @@ pub fn points(samples: &[&ResourceSample], figure: GrowthMetric) -> Vec<Point> {
         return sample.collect();
     }
     let busy = samples.windows(2).filter_map(|pair| {
-        let (spent, passed) =
-            (pair[1].cpu_ns?.checked_sub(pair[0].cpu_ns?)?, pair[1].at_ns.checked_sub(pair[0].at_ns)?);
+        let spent = pair[1].cpu_ns?.checked_sub(pair[0].cpu_ns?)?;
+        let passed = pair[1].at_ns.checked_sub(pair[0].at_ns)?;
         (passed > 0).then(|| Point { at: pair[1].seconds(), value: spent as f64 / passed as f64 })
     });
     busy.collect()

@@ -337,7 +337,8 @@ mod tests {
     #[test]
     fn buckets_cover_every_value_and_are_never_wider_than_a_thousandth() {
         for i in 0..BUCKETS - 1 {
-            let (low, next) = (bottom(i), bottom(i + 1));
+            let low = bottom(i);
+            let next = bottom(i + 1);
             assert!(low < next && bucket(low) == i && bucket(next - 1) == i, "bucket {i} holds {low}..{next}");
             assert!(next - low == 1 || (next - low) as f64 / low as f64 <= 0.001, "bucket {i} is too wide");
         }
@@ -375,7 +376,9 @@ mod tests {
 
     #[test]
     fn merging_is_recording_together_and_clearing_is_starting_anew() {
-        let (mut one, mut two, mut both) = (Histogram::new(), Histogram::new(), Histogram::new());
+        let mut one = Histogram::new();
+        let mut two = Histogram::new();
+        let mut both = Histogram::new();
         for i in 0..1000u64 {
             [&mut one, &mut two][(i % 2) as usize].record(i * i * i);
             both.record(i * i * i);

@@ -48,7 +48,8 @@ pub fn hlog(operations: impl IntoIterator<Item = Operation>, span: Span, began: 
         let end = span.end.min(start + INTERVAL);
         let (current, later) = rest.split_at(rest.partition_point(|(due, ..)| *due < end));
         put_interval(&mut out, Span { start, end }, start - span.start, current, &tags, servers.len() > 1);
-        (rest, start) = (later, end);
+        rest = later;
+        start = end;
     }
     out
 }
@@ -91,7 +92,8 @@ fn put_interval(
     let tagged = tagged.chain(steps.iter().map(|(step, histogram)| (format!("Tag={step},"), histogram)));
     let tagged = tagged.chain(servers.iter().map(|(node, histogram)| (format!("Tag=server:{node},"), histogram)));
     for (tag, histogram) in std::iter::once((String::new(), &all)).chain(tagged) {
-        let (since, length) = (since.as_secs_f64(), span.length().as_secs_f64());
+        let since = since.as_secs_f64();
+        let length = span.length().as_secs_f64();
         let longest = histogram.max().and_then(Latency::nanos).unwrap_or(0) as f64 / 1e6;
         let _ = writeln!(out, "{tag}{since:.3},{length:.3},{longest:.3},{}", STANDARD.encode(compressed(histogram)));
     }

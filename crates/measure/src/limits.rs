@@ -41,7 +41,8 @@ pub(crate) fn slowdown(growths: &[Growth], load: Span, limit: f64) -> LimitResul
 /// Evaluates one latency trend. The limit covers the whole load phase, so the fitted line is
 /// extrapolated back over the warm-up.
 fn slowdown_of(trend: &Trend, load: Span, limit: f64) -> (String, ObjectiveStatus, String) {
-    let (length, after_warmup) = (load.length().as_secs_f64(), trend.level - trend.change() / 2.0);
+    let length = load.length().as_secs_f64();
+    let after_warmup = trend.level - trend.change() / 2.0;
     // A steep line would begin below zero.
     let initial = (after_warmup - trend.per_second * (trend.start - load.start.seconds())).max(after_warmup / 2.0);
     let (status, reason) = within(trend, limit * initial / length);

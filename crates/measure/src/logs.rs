@@ -49,7 +49,8 @@ struct RecordTimes {
 impl LogMeasurement {
     /// Measures the operations of a history with times.
     pub fn from_history(history: &Objects, load: Span) -> LogMeasurement {
-        let (start, length) = (load.start.nanos(), load.length().as_nanos() as u64);
+        let start = load.start.nanos();
+        let length = load.length().as_nanos() as u64;
         let count = (length / MIN_WINDOW_NANOS).clamp(1, MAX_WINDOWS);
         let window = length.div_ceil(count).max(1);
         // What comes before the load is in the first window, and what comes after it in none.

@@ -79,6 +79,15 @@ pub struct ObjectiveResult {
     pub standing: ObjectiveStatus,
     /// Why it is unknown or missed, unless the values show that; may be empty.
     pub reason: String,
+    /// Whether it is unknown only because the measurement cannot be trusted.
+    pub is_untrusted: bool,
+}
+
+impl ObjectiveResult {
+    /// The same measurement with another status, for a reason that lies outside it.
+    pub fn overruled(self, standing: ObjectiveStatus, reason: impl Into<String>) -> ObjectiveResult {
+        ObjectiveResult { standing, reason: reason.into(), is_untrusted: false, ..self }
+    }
 }
 
 impl Objective {
@@ -122,6 +131,7 @@ impl Objective {
         use Objective::{Latency, Rate, Recovery, Slowdown};
         let (measured, mut standing, mut reason) =
             self.compare(inputs).unwrap_or(("-".into(), ObjectiveStatus::Unknown, NOT_MEASURED.into()));
+        let mut is_untrusted = false;
         let needs_trust = matches!(self, Latency(..) | Rate(_) | Recovery(_) | Slowdown(_));
         if let Some(warning) = inputs.trust.warning().filter(|_| needs_trust) {
             let is_late = matches!(inputs.trust, Trust::Late(_));
@@ -133,13 +143,17 @@ impl Objective {
             };
             match certain.filter(|_| is_late) {
                 Some(certain) => reason = certain,
-                None => (standing, reason) = (ObjectiveStatus::Unknown, format!("untrusted: {warning}")),
+                None => {
+                    standing = ObjectiveStatus::Unknown;
+                    reason = format!("untrusted: {warning}");
+                    is_untrusted = true;
+                }
             }
         } else if needs_trust && error_bar.is_some_and(|it| self.is_too_close(standing, inputs.measured, it)) {
             standing = ObjectiveStatus::Unknown;
             reason = TOO_CLOSE.into();
         }
-        ObjectiveResult { name: self.name(), target: self.target(), measured, standing, reason }
+        ObjectiveResult { name: self.name(), target: self.target(), measured, standing, reason, is_untrusted }
     }
 
     /// Whether lateness that is small beside the figure may still have decided the objective.

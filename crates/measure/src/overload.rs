@@ -91,7 +91,8 @@ pub(crate) fn stress(series: &Series, mode: LoopMode) -> Option<Stress> {
 
 /// The range of windows of the first overload, and the highest rate sustained before it.
 fn first_overload(windows: &[Window]) -> Option<(usize, usize, f64)> {
-    let (mut kept_up, mut baseline) = (0.0f64, Vec::new());
+    let mut kept_up = 0.0f64;
+    let mut baseline = Vec::new();
     for index in 0..windows.len() {
         let window = &windows[index];
         let baseline_p50 = median(baseline.to_vec());
@@ -139,7 +140,9 @@ mod tests {
     /// A server that does 1000 operations a second in turn, as `speed` says at each second of the
     /// run, is asked at `rate`. What waits for a second is given up.
     fn served(rate: impl Fn(f64) -> f64, speed: impl Fn(f64) -> f64) -> Series {
-        let (mut at, mut free, mut all) = (0.0f64, 0.0f64, Vec::new());
+        let mut at = 0.0f64;
+        let mut free = 0.0f64;
+        let mut all = Vec::new();
         while at < 20.0 {
             let start = free.max(at);
             let done = start + 1.0 / speed(at);

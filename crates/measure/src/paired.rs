@@ -105,7 +105,8 @@ pub(crate) fn interval(ratios: &[f64], tail: &[f64]) -> Option<Interval> {
     let max_tail = (1.0 - CONFIDENCE) / 2.0;
     let k = tail.iter().take_while(|&&tail| tail <= max_tail).count();
     let outside = tail[k.checked_sub(1)?];
-    let (low, high) = (ratios[k - 1].exp(), ratios[ratios.len() - k].exp());
+    let low = ratios[k - 1].exp();
+    let high = ratios[ratios.len() - k].exp();
     Some(Interval { low, high, confidence: 1.0 - 2.0 * outside })
 }
 
@@ -176,7 +177,8 @@ mod tests {
         for seed in 0..40 {
             let pairs = noisy(seed, 1 + seed as usize % 10, 0.1, 0.3);
             let logs: Vec<f64> = pairs.iter().map(|(a, b)| (b / a).ln()).collect();
-            let (fast, slow) = (sign_flip(&logs), sign_flip_by_force(&logs));
+            let fast = sign_flip(&logs);
+            let slow = sign_flip_by_force(&logs);
             assert!((fast - slow).abs() < 1e-12, "{fast} and {slow} for {logs:?}");
         }
     }
@@ -219,7 +221,8 @@ mod tests {
 
     #[test]
     fn a_thing_differs_from_itself_no_more_often_than_chance_allows() {
-        let (mut resolved, mut covered) = (0, 0);
+        let mut resolved = 0;
+        let mut covered = 0;
         for seed in 0..400 {
             let found = Paired::from_pairs(&noisy(seed, 8, 0.0, 0.4)).expect("compared");
             resolved += u32::from(found.is_resolved());

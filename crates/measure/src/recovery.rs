@@ -119,7 +119,8 @@ pub fn recoveries(series: &Series, gaps: &Gaps, faults: &[FaultSpan], mode: Loop
             let affected_until = group.end.max(recovered.at(&group, series.span()));
             let Some(next) = faults.next_if(|next| next.start < affected_until) else { break recovered };
             group.ids.push(next.id);
-            (group.last_start, group.end) = (next.start, group.end.max(next.end));
+            group.last_start = next.start;
+            group.end = group.end.max(next.end);
         };
         tracker.clean_from = recovered.at(&group, series.span());
         // Healing can cause a gap too, so the time after it counts, up to the next fault.
@@ -283,7 +284,9 @@ impl Gaps {
 /// times of all `ok`s and the span's end. Both are sorted.
 fn find_gaps(due: &[(Time, Time)], oks: &[Time], span: Span) -> Vec<Span> {
     let mut gaps = Vec::new();
-    let (mut next_due, mut pending_until, mut last_ok) = (0, Time::ZERO, span.start);
+    let mut next_due = 0;
+    let mut pending_until = Time::ZERO;
+    let mut last_ok = span.start;
     for &ok in oks {
         while let Some(&(_, done)) = due.get(next_due).filter(|(at, _)| *at <= last_ok) {
             pending_until = pending_until.max(done);

@@ -104,7 +104,8 @@ impl ScalabilityFit {
 
     /// Where throughput is greatest, if that is in reach.
     pub fn peak(&self) -> ScalabilityPeak {
-        let (peak, reach) = (self.law.peak(), self.largest * REACH);
+        let peak = self.law.peak();
+        let reach = self.largest * REACH;
         if peak > reach {
             return ScalabilityPeak::NotInReach;
         }

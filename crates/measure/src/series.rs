@@ -188,7 +188,8 @@ impl Series {
         scratch.clear();
         let slices = &self.slices[first..end];
         slices.iter().for_each(|slice| slice.add_to(&mut window, scratch));
-        (window.p50, window.p99) = (scratch.percentile(0.5), scratch.percentile(0.99));
+        window.p50 = scratch.percentile(0.5);
+        window.p99 = scratch.percentile(0.99);
         let longest = slices.iter().map(|slice| slice.longest).max().unwrap_or(0);
         window.max =
             scratch.max().map(|max| if max == Latency::Infinite { max } else { max.min(Latency::Nanos(longest)) });

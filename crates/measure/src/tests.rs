@@ -297,7 +297,7 @@ mod objectives {
         let models = [("linearizable".to_string(), Some(true)), ("serializable".to_string(), None)];
         let figures = ObjectiveInputs { measured, trust, lost_writes: Some(0), models: &models };
         let row = |o: &Objective| {
-            let ObjectiveResult { name, target, measured, standing, reason } = o.evaluate(&figures);
+            let ObjectiveResult { name, target, measured, standing, reason, .. } = o.evaluate(&figures);
             format!("{name}, {target}: {measured}, {}; {reason}", standing.name())
         };
         expected.assert_eq(&objectives.iter().map(row).collect::<Vec<_>>().join("\n"));

@@ -165,7 +165,8 @@ impl Line<'_> {
     }
 
     fn trend(&self) -> Trend {
-        let (pairs, margin) = (self.slopes.len() as f64, Z_95 * self.error());
+        let pairs = self.slopes.len() as f64;
+        let margin = Z_95 * self.error();
         let slope_at_rank = |rank: f64| {
             let last = self.slopes.len().saturating_sub(1) as f64;
             self.slopes.get(rank.clamp(0.0, last) as usize).copied().unwrap_or(0.0)
@@ -219,7 +220,8 @@ fn slows_down(points: &[Point]) -> bool {
         let error = (12.0 * squares(&line.residuals) / count / line.effective_size).sqrt();
         (line.trend().change(), error)
     };
-    let ((second, second_error), (last, last_error)) = (quarter(1), quarter(3));
+    let (second, second_error) = quarter(1);
+    let (last, last_error) = quarter(3);
     let error = last_error.hypot(second_error / 2.0);
     last.abs() + 2.0 * error < second.abs() / 2.0
 }

@@ -61,7 +61,8 @@ impl Unpaired {
 
 /// The two-sided p-value of the Mann-Whitney U statistic. Ties count against a difference.
 fn p_value(ratios: &[f64], tail: &[f64]) -> f64 {
-    let (less, more) = (ratios.iter().filter(|r| **r < 0.0).count(), ratios.iter().filter(|r| **r > 0.0).count());
+    let less = ratios.iter().filter(|r| **r < 0.0).count();
+    let more = ratios.iter().filter(|r| **r > 0.0).count();
     let rarer = less.min(more) + (ratios.len() - less - more);
     tail.get(rarer).map_or(1.0, |tail| (2.0 * tail).min(1.0))
 }
@@ -113,7 +114,8 @@ mod tests {
 
     #[test]
     fn a_thing_differs_from_itself_no_more_often_than_chance_allows() {
-        let (mut resolved, mut covered) = (0, 0);
+        let mut resolved = 0;
+        let mut covered = 0;
         for seed in 0..400 {
             let found = Unpaired::from_runs(&noisy(seed, 8, 0.0), &noisy(seed + 1000, 6, 0.3)).expect("compared");
             covered += u32::from(found.interval.is_some_and(|i| i.low <= 0.3f64.exp() && 0.3f64.exp() <= i.high));

@@ -111,7 +111,8 @@ mod tests {
             unsafe { cache.put(block, pages * HUGE_PAGE_BYTES) };
             block
         };
-        let (large, small) = (put(&mut cache, 5), put(&mut cache, 2));
+        let large = put(&mut cache, 5);
+        let small = put(&mut cache, 2);
         assert_eq!(cache.take(2 * HUGE_PAGE_BYTES), small);
         assert_eq!(cache.take(2 * HUGE_PAGE_BYTES), large);
         assert_eq!(cache.take(4 * HUGE_PAGE_BYTES), null_mut());

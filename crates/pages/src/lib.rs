@@ -124,7 +124,8 @@ fn map(size: usize) -> *mut u8 {
 
 /// Maps `size` bytes, aligned to a huge page; null on failure.
 fn reserve(size: usize) -> *mut u8 {
-    let (padded, access) = (size + HUGE_PAGE_BYTES, ProtFlags::READ | ProtFlags::WRITE);
+    let padded = size + HUGE_PAGE_BYTES;
+    let access = ProtFlags::READ | ProtFlags::WRITE;
     // SAFETY: the kernel chooses an unused address.
     let Ok(begin) = (unsafe { mm::mmap_anonymous(null_mut(), padded, access, MapFlags::PRIVATE) }) else {
         return null_mut();
@@ -146,7 +147,8 @@ fn reserve(size: usize) -> *mut u8 {
 /// `old` is a mapping of `size` bytes from [`map`] or this function, and the caller owns it.
 #[cold]
 unsafe fn remap(old: *mut u8, size: usize, wanted: usize) -> *mut u8 {
-    let (size, wanted) = (whole_pages(size), whole_pages(wanted));
+    let size = whole_pages(size);
+    let wanted = whole_pages(wanted);
     if wanted <= size {
         // SAFETY: the caller gives up what is beyond the new size.
         unsafe { unmap(old.add(wanted), size - wanted) };
@@ -156,7 +158,8 @@ unsafe fn remap(old: *mut u8, size: usize, wanted: usize) -> *mut u8 {
     if new.is_null() {
         return new;
     }
-    let (from, to): (*mut c_void, *mut c_void) = (old.cast(), new.cast());
+    let from: *mut c_void = old.cast();
+    let to: *mut c_void = new.cast();
     // SAFETY: the caller owns the old mapping, and the new one is not in use yet.
     unsafe {
         if mm::mremap_fixed(from, size, wanted, MremapFlags::MAYMOVE, to).is_err() {

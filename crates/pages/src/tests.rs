@@ -22,11 +22,13 @@ fn contents_stay_when_a_block_grows_and_shrinks() {
     // SAFETY: the block is used within its size only, with the layout that it has at the time.
     unsafe {
         let mut block = HugePages.alloc(layout(sizes[0]));
-        let (mut size, mut kept) = (sizes[0], 0);
+        let mut size = sizes[0];
+        let mut kept = 0;
         for wanted in sizes {
             block = HugePages.realloc(block, layout(size), wanted);
             assert!(!block.is_null());
-            (size, kept) = (wanted, wanted.min(kept));
+            size = wanted;
+            kept = wanted.min(kept);
             for at in (0..kept).step_by(509) {
                 assert_eq!(*block.add(at), at as u8, "byte {at} of {size}");
             }
@@ -55,7 +57,8 @@ fn large_blocks_are_zeroed_and_aligned() {
 
 #[test]
 fn a_failed_request_returns_null_and_keeps_the_old_block() {
-    let (layout, impossible) = (Layout::from_size_align(HUGE_PAGE_BYTES, 8).expect("a layout"), 1 << 60);
+    let layout = Layout::from_size_align(HUGE_PAGE_BYTES, 8).expect("a layout");
+    let impossible = 1 << 60;
     // SAFETY: the block is used within its size and freed with its layout, which a refused request
     // leaves as it was.
     unsafe {

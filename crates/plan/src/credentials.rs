@@ -127,7 +127,8 @@ impl CredentialVariables<'_> {
 
     fn hide_header(&mut self, line: &mut String) {
         let Some((name, value)) = line.split_once([':', ' ']).filter(|(name, _)| is_secret_name(name)) else { return };
-        let (name, value) = (name.trim(), value.trim());
+        let name = name.trim();
+        let value = value.trim();
         let hidden = if name.eq_ignore_ascii_case("cookie") {
             let pairs = value.split(';').map(str::trim).filter(|pair| !pair.is_empty());
             let pairs = pairs.map(|pair| match pair.split_once('=') {

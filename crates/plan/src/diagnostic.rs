@@ -56,8 +56,8 @@ impl Diagnostic {
     /// Values from the plan are quoted in messages: they are cut and made printable like the
     /// excerpt.
     pub(crate) fn new(severity: Severity, place: Location, message: &str, help: &str) -> Self {
-        let (message, help) =
-            (printable_excerpt(message, MAX_MESSAGE_CHARS), printable_excerpt(help, MAX_MESSAGE_CHARS));
+        let message = printable_excerpt(message, MAX_MESSAGE_CHARS);
+        let help = printable_excerpt(help, MAX_MESSAGE_CHARS);
         Diagnostic { severity, message, help, place }
     }
 }

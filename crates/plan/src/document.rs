@@ -114,9 +114,10 @@ impl Document {
         let key_span = Span { source, start: 0, end: key.len() };
         let item = self.override_item(key_span, value)?;
         let path: Vec<&str> = key.split('.').map(str::trim).collect();
-        let inserted = match path.len() > MAX_SET_DEPTH {
-            true => Err(format!("`--set` reaches at most {MAX_SET_DEPTH} deep")),
-            false => insert(&mut self.root, &path, key_span, item),
+        let inserted = if path.len() > MAX_SET_DEPTH {
+            Err(format!("`--set` reaches at most {MAX_SET_DEPTH} deep"))
+        } else {
+            insert(&mut self.root, &path, key_span, item)
         };
         inserted.map_err(|message| {
             let help = "write it like `--set load.rate=500/s`".to_owned();
@@ -302,7 +303,9 @@ impl Document {
             return self.fatal_error(entry.key_span, message, "is it the right file?");
         }
         let mut take = |key| Some(root.entries.remove(root.entries.iter().position(|entry| entry.key == key)?).item);
-        let (format, extends, remove) = (take("format"), take("extends"), take("remove"));
+        let format = take("format");
+        let extends = take("extends");
+        let remove = take("remove");
         if let Some(format) = format {
             self.check_format(&format)?;
         }

@@ -79,7 +79,8 @@ impl BodyFormat {
     /// says that the body is a JSON object or array. A body that is a single placeholder is plain
     /// text.
     pub fn detect(headers: &str, body: &str, is_json: bool) -> BodyFormat {
-        let (headers, body) = (headers.to_ascii_lowercase(), body.trim());
+        let headers = headers.to_ascii_lowercase();
+        let body = body.trim();
         let content_type = headers.lines().find_map(|line| line.strip_prefix("content-type:")).unwrap_or_default();
         let content_type = content_type.split(';').next().unwrap_or_default();
         let name = body.strip_prefix('{').and_then(|rest| rest.strip_suffix('}'));
@@ -115,7 +116,8 @@ pub fn is_json_literal(text: &str) -> bool {
 }
 
 fn ends_in_json_string(json: &str) -> bool {
-    let (mut inside, mut escaped) = (false, false);
+    let mut inside = false;
+    let mut escaped = false;
     for byte in json.bytes() {
         inside ^= byte == b'"' && !escaped;
         escaped = byte == b'\\' && !escaped;

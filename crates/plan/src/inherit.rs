@@ -111,7 +111,8 @@ impl Document {
                 }
                 (value, new_value) => *value = new_value,
             }
-            (base_entry.key_span, base_entry.item.span) = (entry.key_span, entry.item.span);
+            base_entry.key_span = entry.key_span;
+            base_entry.item.span = entry.item.span;
         }
     }
 }

@@ -8,9 +8,12 @@ const MAX_NAME_BYTES: usize = 200;
 pub fn nearest<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let lowered = name.to_lowercase();
     // The distance costs the product of the lengths.
-    let distance = |candidate: &str| match lowered.len().max(candidate.len()) > MAX_NAME_BYTES {
-        true => usize::MAX,
-        false => strsim::damerau_levenshtein(&lowered, &candidate.to_lowercase()),
+    let distance = |candidate: &str| {
+        if lowered.len().max(candidate.len()) > MAX_NAME_BYTES {
+            usize::MAX
+        } else {
+            strsim::damerau_levenshtein(&lowered, &candidate.to_lowercase())
+        }
     };
     candidates
         .into_iter()

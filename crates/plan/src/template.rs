@@ -139,7 +139,8 @@ impl<P> Default for Template<P> {
 impl<P> Template<P> {
     /// Parses a text. A placeholder for which `resolve` returns `None` stays as text.
     pub fn parse(text: &str, doubled: DoubledBraces, mut resolve: impl FnMut(Placeholder<'_>) -> Option<P>) -> Self {
-        let (mut template, mut copied) = (Template::default(), 0);
+        let mut template = Template::default();
+        let mut copied = 0;
         for found in placeholders(text) {
             if doubled == DoubledBraces::Escape && found.is_doubled() {
                 template.push_text(&text[copied..found.start - 1]);

@@ -190,9 +190,10 @@ impl FromValue for DurationRange {
     }
 
     fn literal(&self) -> String {
-        match self.min == self.max {
-            true => string(&duration(self.min)),
-            false => string(&format!("{}..{}", duration(self.min), duration(self.max))),
+        if self.min == self.max {
+            string(&duration(self.min))
+        } else {
+            string(&format!("{}..{}", duration(self.min), duration(self.max)))
         }
     }
 }

@@ -104,7 +104,8 @@ impl<'a> Reader<'a> {
         if length > self.left() as u64 {
             return Err(self.truncated());
         }
-        let (bytes, start): (&'a Bytes, usize) = (self.bytes, self.at);
+        let bytes: &'a Bytes = self.bytes;
+        let start: usize = self.at;
         self.at += length as usize;
         Ok(&bytes[start..self.at])
     }

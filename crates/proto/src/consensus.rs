@@ -140,7 +140,9 @@ impl<S: ConsensusNode + 'static> Oracle<S> for ConsensusOracle {
                 other_proposals.insert((instance, value), ());
             }
         });
-        let (mut unproposed, mut conflicting, mut decided_twice) = (None, None, None);
+        let mut unproposed = None;
+        let mut conflicting = None;
+        let mut decided_twice = None;
         cursors.decisions = server.decided(cursors.decisions, &mut |instance, value| {
             let state = instances.entry(instance);
             if state.proposed != Some(value) && !other_proposals.contains(&(instance, value)) {
@@ -169,7 +171,8 @@ impl<S: ConsensusNode + 'static> Oracle<S> for ConsensusOracle {
 
     fn after_crash(&mut self, _at: Time, node: NodeId) {
         let cursors = &mut self.nodes[node.index()];
-        (cursors.proposals, cursors.decisions) = (0, 0);
+        cursors.proposals = 0;
+        cursors.decisions = 0;
         cursors.decided.clear();
     }
 }

@@ -169,7 +169,8 @@ fn pair(item: &Datum) -> Option<(Datum, Datum)> {
 
 /// The invoked micro-operations, with the values of their reads taken from the response.
 fn transaction(fields: &OperationFields<'_>, found: &Datum) -> Option<Datum> {
-    let (steps, answers) = (fields.invocation.body.items(), found.items());
+    let steps = fields.invocation.body.items();
+    let answers = found.items();
     let step = |(step, answer): (&Datum, &Datum)| {
         let ([function, key, _], [got_function, got_key, value]) = (step.items(), answer.items()) else { return None };
         let is_echo = function == got_function && *got_key == normalize(&fields.name(key));

@@ -109,7 +109,9 @@ impl AgentsReport {
             let count = loss.missing_operations.map(|count| format!(" (about {} operations)", show_count(count)));
             let writes = loss.possible_writes.filter(|count| *count > 0);
             let writes = writes.map(|count| format!("; {} possible writes count as unknown", show_count(count)));
-            let (name, at, cause) = (&agent.load.name, show::instant(loss.at), show::printable(&loss.cause));
+            let name = &agent.load.name;
+            let at = show::instant(loss.at);
+            let cause = show::printable(&loss.cause);
             let missing =
                 format!("1/{} of the load is missing for {}", self.agents.len(), duration(loss.missing_seconds));
             let details = count.unwrap_or_default() + &writes.unwrap_or_default();

@@ -172,7 +172,8 @@ impl MetricSpec {
     /// By which factor a late load generator may have made the metric worse, in the median run.
     fn lateness_factor(&self, runs: &[RunResults]) -> f64 {
         let factor = |run: &RunResults| {
-            let (best, value) = (run.load.best_case.as_ref()?, (self.value)(run)?);
+            let best = run.load.best_case.as_ref()?;
+            let value = (self.value)(run)?;
             Some(match self.key {
                 "rate" => best.rate? / value,
                 "records" => best.rate? / run.load.rate.achieved,

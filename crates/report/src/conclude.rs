@@ -1,7 +1,7 @@
 //! Derives the verdict and the exit code of a run from its checks, faults and objectives.
 
 use crate::results::{Check, Fault, ObjectiveStatus, RunResults, Verdict};
-use crate::{FindingKind, show};
+use crate::{Finding, FindingKind, show};
 
 impl RunResults {
     /// Sets the verdict, reasons and exit code from the checks, faults and objectives. Existing
@@ -38,16 +38,37 @@ impl RunResults {
         show::verdict(self)
     }
 
+    /// Whether the first reason tells this finding.
+    pub fn is_first_reason(&self, finding: &Finding) -> bool {
+        self.failed_checks().first().is_none_or(|check| check.model == finding.check)
+    }
+
+    /// The reasons, for outputs that have another place for a measurement that cannot be trusted.
+    pub(crate) fn reasons_without_distrust(&self) -> impl Iterator<Item = &String> {
+        let distrust = self.reason_of_distrust();
+        self.reasons.iter().filter(move |reason| Some(*reason) != distrust.as_ref())
+    }
+
+    fn reason_of_distrust(&self) -> Option<String> {
+        let cause = &self.trust.untrusted_because;
+        (!self.trust.trusted && !cause.is_empty()).then(|| format!("latency and rate cannot be trusted: {cause}"))
+    }
+
+    /// The checks that are not valid. The first one gives the headline.
+    fn failed_checks(&self) -> Vec<&Check> {
+        let mut failed = Vec::from_iter(self.checks.iter().filter(|check| check.verdict != Verdict::Valid));
+        failed.sort_by_key(|check| (std::cmp::Reverse(check.verdict), check.model != crate::checks::FINISHED));
+        failed
+    }
+
     fn reasons_of_checks(&self) -> Vec<String> {
         if self.checks.is_empty() {
             return vec!["nothing was checked".into()];
         }
         let mut reasons = Vec::new();
-        let mut failed: Vec<&Check> = self.checks.iter().filter(|check| check.verdict != Verdict::Valid).collect();
-        // The first reason is the headline.
-        failed.sort_by_key(|check| (std::cmp::Reverse(check.verdict), check.model != crate::checks::FINISHED));
-        for check in failed {
-            let (model, reason) = (&check.model, &check.reason);
+        for check in self.failed_checks() {
+            let model = &check.model;
+            let reason = &check.reason;
             if crate::checks::is_evidence(model) {
                 reasons.push(reason.clone());
                 continue;
@@ -92,13 +113,9 @@ impl RunResults {
         let mut reasons: Vec<String> = missed.filter_map(|objective| Some(objective.finding()?.title())).collect();
         let unknown = self.objectives_without_checks().filter(|o| o.standing == ObjectiveStatus::Unknown);
         let names: Vec<&str> = unknown.map(|objective| objective.name.as_str()).collect();
-        match (names.len(), self.trust.trusted) {
-            (0, _) => {}
-            _ if self.scope.cut_short => {}
-            (_, false) if !self.trust.untrusted_because.is_empty() => {
-                reasons.push(format!("latency and rate cannot be trusted: {}", self.trust.untrusted_because));
-            }
-            _ => reasons.push(format!("not known whether objectives are met: {}", names.join(", "))),
+        if !names.is_empty() && !self.scope.cut_short {
+            let undecided = || format!("not known whether objectives are met: {}", names.join(", "));
+            reasons.push(self.reason_of_distrust().unwrap_or_else(undecided));
         }
         reasons
     }

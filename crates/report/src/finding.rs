@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use check_types::{AnomalyLocation, AnomalyType};
+use history::verdicts::{AnomalyLocation, AnomalyType};
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use draw::{Markup, markup};
+use base::draw::{Markup, markup};
 
 mod run;
 
@@ -71,7 +71,8 @@ impl TestSuite {
 
     fn to_xml(&self) -> Markup {
         let tests = Vec::from_iter(&self.tests);
-        let (totals, skipped) = (totals(&tests, self.seconds), count(&tests, TestStatus::Skipped));
+        let totals = totals(&tests, self.seconds);
+        let skipped = count(&tests, TestStatus::Skipped);
         let started = self.started.as_ref().map(|time| markup!(r#" timestamp="{}""#, time));
         let mut xml = markup!("  <testsuite name=\"{}\" {} skipped=\"{}\"{}>\n", self.name, totals, skipped, started);
         if !self.properties.is_empty() {
@@ -81,7 +82,8 @@ impl TestSuite {
         let mut used = BTreeSet::new();
         for test in tests {
             let base = crate::show::printable(&test.name);
-            let (mut name, mut copy) = (base.clone(), 1);
+            let mut name = base.clone();
+            let mut copy = 1;
             while !used.insert(name.clone()) {
                 copy += 1;
                 name = format!("{base} ({copy})");
@@ -119,7 +121,8 @@ impl TestCase {
 
 /// The attributes that `<testsuites>` and `<testsuite>` share.
 fn totals(tests: &[&TestCase], seconds: f64) -> Markup {
-    let (failures, errors) = (count(tests, TestStatus::Failure), count(tests, TestStatus::Error));
+    let failures = count(tests, TestStatus::Failure);
+    let errors = count(tests, TestStatus::Error);
     markup!(r#"tests="{}" failures="{}" errors="{}" time="{:.3}""#, tests.len(), failures, errors, finite(seconds))
 }
 

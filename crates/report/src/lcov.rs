@@ -87,7 +87,8 @@ const MAX_BLOCK_LINES: u32 = 100_000;
 fn go_block(line: &str) -> Option<(&str, std::ops::RangeInclusive<u32>, u64)> {
     let (file, rest) = line.rsplit_once(':')?;
     let [first, _, last, _, _, count] = rest.split(['.', ',', ' ']).collect::<Vec<_>>()[..] else { return None };
-    let (first, last): (u32, u32) = (first.parse().ok()?, last.parse().ok()?);
+    let first: u32 = first.parse().ok()?;
+    let last: u32 = last.parse().ok()?;
     Some((file, first..=last, count.parse().ok()?)).filter(|_| last.saturating_sub(first) < MAX_BLOCK_LINES)
 }
 

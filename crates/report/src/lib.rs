@@ -48,12 +48,12 @@ mod timeline;
 mod untested;
 
 pub use agents::{AgentLoss, AgentResults, AgentsReport, LoadPart};
-pub use check_types::AnomalyType;
 pub use client_stats::BestCase;
 pub use diagnosis::{Bottleneck, BottleneckKind, Diagnosis, RequestCalls};
 pub use fault_phase::FaultPhase;
 pub use finding::{EvidenceKind, EvidenceLine, Finding, FindingCategory, FindingKind};
 pub use growth::{NodeSeries, Trend, TrendDirection};
+pub use history::verdicts::AnomalyType;
 pub use html::without_log_lines;
 pub use json::ParseError;
 pub use lcov::LineCoverage;

@@ -82,7 +82,8 @@ fn of_answered(latency: &Histogram) -> Option<LatencyUs> {
 impl Step {
     /// The results of a step, from its names and its measurements.
     pub fn measured(scenario: &str, name: &str, metrics: &StepMetrics) -> Step {
-        let (operations, latency_us) = (metrics.outcomes.into(), (&metrics.latency).into());
+        let operations = metrics.outcomes.into();
+        let latency_us = (&metrics.latency).into();
         Step { scenario: scenario.into(), name: name.into(), operations, unexpected: metrics.unexpected, latency_us }
     }
 
@@ -211,12 +212,12 @@ impl From<Outcomes> for Operations {
 
 impl From<ObjectiveResult> for Objective {
     fn from(result: ObjectiveResult) -> Self {
-        let ObjectiveResult { name, target, measured, standing, reason } = result;
+        let ObjectiveResult { name, target, measured, standing, reason, is_untrusted } = result;
         let standing = match standing {
             measure::ObjectiveStatus::Met => ObjectiveStatus::Met,
             measure::ObjectiveStatus::Unknown => ObjectiveStatus::Unknown,
             measure::ObjectiveStatus::Missed => ObjectiveStatus::Missed,
         };
-        Objective { name, target, measured, standing, reason }
+        Objective { name, target, measured, standing, reason, is_untrusted }
     }
 }

@@ -307,6 +307,9 @@ pub struct Objective {
     pub standing: ObjectiveStatus,
     /// Why it is unknown or missed; may be empty.
     pub reason: String,
+    /// Whether it is unknown only because the measurement cannot be trusted.
+    #[serde(skip)]
+    pub is_untrusted: bool,
 }
 
 /// One injected fault.

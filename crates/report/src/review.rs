@@ -78,9 +78,12 @@ impl MetricTable {
 
     /// The numbers of a row as text.
     pub fn cells(&self, row: &[Option<f64>]) -> Vec<String> {
-        let show = |number: f64| match number.fract() == 0.0 || number >= 100.0 {
-            true => base::units::show_count(number.round() as u64),
-            false => measure::growth::three_digits(number),
+        let show = |number: f64| {
+            if number.fract() == 0.0 || number >= 100.0 {
+                base::units::show_count(number.round() as u64)
+            } else {
+                measure::growth::three_digits(number)
+            }
         };
         (0..self.columns.len()).map(|column| row.get(column).copied().flatten().map_or(String::new(), show)).collect()
     }

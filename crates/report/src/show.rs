@@ -5,8 +5,8 @@ use std::time::Duration;
 use base::units::{show_count, show_duration};
 
 use crate::results::{
-    Check, Fault, LatencyUs, LoadSummary, MeasurementTrust, Micros, Objective, ObjectiveStatus, Recovery,
-    RecoveryState, Resources, RunResults, Verdict,
+    Check, Fault, LatencyUs, LoadSummary, Micros, Objective, ObjectiveStatus, Recovery, RecoveryState, Resources,
+    RunResults, Verdict,
 };
 
 /// `4 000/s`.
@@ -41,7 +41,7 @@ pub(crate) fn percentiles(latency: &LatencyUs) -> [String; 4] {
 
 /// The reason for `untrusted` is cut off: it is the same for all objectives and stands at the top.
 pub(crate) fn objective_reason(objective: &Objective) -> &str {
-    if objective.reason.starts_with("untrusted") { "untrusted" } else { &objective.reason }
+    if objective.is_untrusted { "untrusted" } else { &objective.reason }
 }
 
 /// `8.42 ms`, `never`, or `-` when nothing was measured.
@@ -116,7 +116,8 @@ pub(crate) fn rate(rate: f64) -> String {
 /// The verdict with its caveats: `valid, without 1 of 3 faults, but 1 objective missed`.
 pub(crate) fn verdict(results: &RunResults) -> String {
     let count = |standing| results.objectives.iter().filter(|o| o.standing == standing).count();
-    let (missed, unknown) = (count(ObjectiveStatus::Missed), count(ObjectiveStatus::Unknown));
+    let missed = count(ObjectiveStatus::Missed);
+    let unknown = count(ObjectiveStatus::Unknown);
     let plural = |count: usize| if count == 1 { "1 objective".to_string() } else { format!("{count} objectives") };
     let without = results.without().or_else(|| results.scope.untested.open().next().map(|_| "not all tested".into()));
     let without = without.map(|without| format!(", {without}")).unwrap_or_default();
@@ -127,11 +128,6 @@ pub(crate) fn verdict(results: &RunResults) -> String {
         _ => String::new(),
     };
     format!("{}{without}{but}", results.verdict.name())
-}
-
-/// Whether a reason is only that latency and rate cannot be trusted.
-pub(crate) fn is_lateness_warning(trust: &MeasurementTrust, reason: &str) -> bool {
-    !trust.trusted && !trust.untrusted_because.is_empty() && reason.contains(&trust.untrusted_because)
 }
 
 /// How the model `jepsen` is displayed. It stands for Jepsen's checker of the same workload.
@@ -154,7 +150,7 @@ pub(crate) fn is_adjective(model: &str) -> bool {
 
 /// The summary of a run in which all went well; `None` if there are reasons to show instead.
 pub(crate) fn success(results: &RunResults) -> Option<String> {
-    if results.checks.is_empty() || results.reasons.iter().any(|reason| !is_lateness_warning(&results.trust, reason)) {
+    if results.checks.is_empty() || results.reasons_without_distrust().next().is_some() {
         return None;
     }
     let checked = results.checks.iter().map(|check| check.operations).max().unwrap_or(0);
@@ -163,9 +159,10 @@ pub(crate) fn success(results: &RunResults) -> Option<String> {
         name => name,
     });
     let models: Vec<&str> = models.collect();
-    let mut text = match has_only_tests(results) {
-        true => crate::checks::TESTS.to_string(),
-        false => format!("{} over {} operations", models.join(", "), show_count(checked)),
+    let mut text = if has_only_tests(results) {
+        crate::checks::TESTS.to_string()
+    } else {
+        format!("{} over {} operations", models.join(", "), show_count(checked))
     };
     match results.scope.faults.len() {
         0 => {}

@@ -4,7 +4,7 @@
 //! Only `anomalies` has the pictures. Earlier versions stored just the text, so their findings are
 //! recovered from titles. No other code takes a title apart.
 
-use check_types::{AnomalyLocation, AnomalyType, Class};
+use history::verdicts::{AnomalyLocation, AnomalyType, Class};
 use serde::{Deserialize, Deserializer};
 
 use crate::{Anomaly, EvidenceLine, Finding, FindingKind, Problem, Severity, checks};

@@ -70,8 +70,10 @@ impl Stress {
         let share = if self.best > 0.0 { overload.completed / self.best } else { 0.0 };
         let verdict = if share < measure::overload::COLLAPSE { "collapsed" } else { "fell behind" };
         let limit = show::seconds(overload.in_time_seconds);
-        let (start, offered) = (show::instant(overload.start), show::rate(self.asked));
-        let (achieved, share) = (show::rate(overload.completed), show::percent(Some((share * 100.0).round() / 100.0)));
+        let start = show::instant(overload.start);
+        let offered = show::rate(self.asked);
+        let achieved = show::rate(overload.completed);
+        let share = show::percent(Some((share * 100.0).round() / 100.0));
         vec![
             format!("{verdict} at {start}: offered {offered}, achieved {achieved}, {share} of its best"),
             format!("{} of the operations due then were answered within {limit}", show::percent(overload.in_time)),

@@ -209,7 +209,8 @@ fn faults(page: &mut Page, results: &RunResults) {
     let is_shown = |column: usize| !show::has_only_tests(results) || !(4..7).contains(&column);
     table.row(std::array::from_fn::<_, 8, _>(|column| (if is_shown(column) { header[column] } else { "" }, DIM)));
     for fault in &results.scope.faults {
-        let (from, until) = (show::instant(fault.start), show::instant(fault.end));
+        let from = show::instant(fault.start);
+        let until = show::instant(fault.end);
         let answered = show::percent(fault.availability);
         let recovered = show::recovered(fault.recovery.as_ref());
         let gap = show::gap(fault.recovery.as_ref());

@@ -311,7 +311,9 @@ fn odd_numbers_are_shown_somehow() {
     for odd in [f64::NAN, f64::INFINITY, f64::NEG_INFINITY, f64::MAX, -1.0, 0.0, f64::MIN_POSITIVE] {
         let mut results = sample::red();
         let window = &mut results.performance.series.windows[0];
-        (window.start, window.seconds, window.p50_us) = (odd, odd, Some(Micros::Finite(odd)));
+        window.start = odd;
+        window.seconds = odd;
+        window.p50_us = Some(Micros::Finite(odd));
         results.performance.series.windows[9].asked = u64::MAX;
         results.extras.spectrum[0] = SpectrumPoint { quantile: odd, latency_us: Micros::Finite(odd) };
         (results.scope.faults[0].start, results.scope.faults[1].end) = (odd, odd);
@@ -435,7 +437,8 @@ fn nothing_checked_or_a_reason_given_is_never_valid() {
     );
     let valid = Check { model: "linearizable".into(), verdict: Verdict::Valid, ..Check::default() };
     let mut results = RunResults::default();
-    (results.checks, results.reasons) = (vec![valid], vec!["no write was ever ok".into()]);
+    results.checks = vec![valid];
+    results.reasons = vec!["no write was ever ok".into()];
     results.conclude();
     assert_eq!((results.verdict, results.exit_code), (Verdict::Unknown, 2));
 }

@@ -1,25 +1,19 @@
-//! Runs plans with the systems, drivers and backends that are built in.
+//! Runs a plan with the systems, drivers and backends that are built in. The crate `runner` does
+//! the work, and takes any registry.
 //!
 //! - [`read_plan`] and [`execute`]: one run, from a plan file to its results.
-//! - [`search`]: runs many seeds in virtual time, and finds the smallest run that fails.
-//! - [`shrink`]: the search for a smaller plan that still fails.
-//! - [`compare`]: the rounds of a comparison, and the runs of an earlier build as a baseline.
-//! - [`capacity`]: the highest rate that a system sustains.
-//! - [`expected_verdicts`]: a table of histories, checked against their expected verdicts.
-//!
-//! The crate `runner` does the work. This crate passes it the built-in registry.
+//! - [`registry`]: the list of everything that plans can name, and the built-in plans.
+//! - [`fault_api`]: the HTTP API with which tests start and heal faults, and Toxiproxy's API.
+//! - [`node_metrics`]: the section `[metrics]`, which reads the nodes' own metrics.
 
-pub mod capacity;
-pub mod compare;
-pub mod expected_verdicts;
-pub mod over;
-pub mod search;
-mod series;
-pub mod shrink;
+#![forbid(unsafe_code)]
 
-pub use registry::REGISTRY;
+pub mod fault_api;
+pub mod node_metrics;
+pub mod registry;
+
+pub use crate::registry::REGISTRY;
 pub use runner::{Event, Folder, PlanSource, RunPlan, RunRequest, Stop, Tick, record, tick_event};
-pub use series::{PlanText, RunSeries};
 pub use sut::RunError;
 
 /// Reads a plan and the files that it names.

@@ -381,11 +381,13 @@ impl<P: Protocol> DynActors for Actors<P> {
         if core.options.hash_messages {
             core.trace.word(Fingerprint::of(&message));
         }
-        let (from, message_kind) = (core.address(from), message.kind());
+        let from = core.address(from);
+        let message_kind = message.kind();
         if let (Address::Node(node), Address::Client(client)) = (from, core.address(to)) {
             core.operations.attribute_to(client, node);
         }
-        let (summary, input) = (InputSummary::Message(from, message_kind), Input::Message { from, message });
+        let summary = InputSummary::Message(from, message_kind);
+        let input = Input::Message { from, message };
         if is_tampered {
             return self.step_tampered(core, to, summary, input, kind, more_inputs);
         }

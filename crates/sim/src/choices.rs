@@ -240,7 +240,8 @@ impl Draws<'_> {
         if max <= min {
             return min;
         }
-        let (span, step) = (max - min, self.choose(STEPS));
+        let span = max - min;
+        let step = self.choose(STEPS);
         min + (span >> 20) * u64::from(step) + (((span & (u64::from(STEPS) - 1)) * u64::from(step)) >> 20)
     }
 

@@ -78,7 +78,8 @@ mod tests {
     #[test]
     fn repeated_timers_are_folded_into_one_line() {
         let tick = |node| format!("n{node}: timer 0 fires");
-        let (n1, n2) = (tick(1), tick(2));
+        let n1 = tick(1);
+        let n2 = tick(2);
         let condensed =
             condense(lines(&[&n1, &n2, &n1, &n1, "n1 → n2  vote", &n2, &n1, "n1: follower → leader, epoch 1"]));
         let condensed: Vec<String> = condensed.iter().map(|line| line.to_string().trim_start().to_owned()).collect();

@@ -333,7 +333,8 @@ impl SimCore {
         let now = self.now;
         let participant = &mut self.participants[who.index()];
         participant.drift_before = participant.drift(now);
-        (participant.clock, participant.clock_set) = (clock, now);
+        participant.clock = clock;
+        participant.clock_set = now;
     }
 
     /// Prefetches the state needed to deliver to a participant and to send its replies.
@@ -389,8 +390,10 @@ impl SimCore {
 
     #[cold]
     fn check_livelock(&mut self, who: ParticipantId) {
-        let ((max, span), elapsed) = (self.options.livelock, self.now.since(self.livelock_since));
-        (self.livelock_budget, self.livelock_since) = (max, self.now);
+        let (max, span) = self.options.livelock;
+        let elapsed = self.now.since(self.livelock_since);
+        self.livelock_budget = max;
+        self.livelock_since = self.now;
         self.end_if_late(who);
         if max > 0 && elapsed < span {
             let elapsed = base::units::show_duration(elapsed);
@@ -475,7 +478,8 @@ impl SimCore {
     pub(crate) fn queue_timers(&mut self, who: ParticipantId) {
         for state in &mut self.participants[who.index()].timers {
             let due = state.due.map(|due| due.max(self.now));
-            (state.due, state.queued) = (due, due);
+            state.due = due;
+            state.queued = due;
             due.into_iter().for_each(|due| self.queue.push(due, Event::Timer { who, timer: state.timer }));
         }
     }
@@ -631,7 +635,8 @@ impl SimCore {
 
     pub(crate) fn violate(&mut self, oracle: &str, who: ParticipantId, sentence: String) {
         if self.violation.is_none() {
-            let (at, seed) = (self.now, self.options.seed);
+            let at = self.now;
+            let seed = self.options.seed;
             self.violation = Some(Violation { oracle: oracle.to_owned(), at, node: NodeId(who.0), sentence, seed });
         }
     }

@@ -149,7 +149,8 @@ impl DiskState {
 
     /// Persists a random subset of the unsynced writes. Returns how many survive.
     fn persist_subset(&mut self, choices: &mut Choices, stream: Stream) -> usize {
-        let (mut kept, mut log_has_gap) = (0, false);
+        let mut kept = 0;
+        let mut log_has_gap = false;
         for write in std::mem::take(&mut self.unsynced) {
             let is_intact = choices.choose(stream, 4) != 0;
             let is_blob = matches!(write, DiskWrite::Put { .. });
@@ -164,7 +165,8 @@ impl DiskState {
     }
 
     pub(crate) fn wipe(&mut self) {
-        let (slowdown, full) = (self.faults.slowdown, self.faults.full);
+        let slowdown = self.faults.slowdown;
+        let full = self.faults.full;
         let faults = DiskFaults { slowdown, full, replaced: true, ..DiskFaults::default() };
         *self = DiskState { faults, ..DiskState::default() };
     }

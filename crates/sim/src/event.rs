@@ -141,14 +141,17 @@ impl PackedEvent {
     /// The sender, recipient and slot, if this is a delivery. Nine in ten events are.
     #[inline]
     pub(crate) fn as_delivery(self) -> Option<(ParticipantId, ParticipantId, u32)> {
-        let (from, to) = (ParticipantId((self.0 >> 32) as u16), ParticipantId((self.0 >> 48) as u16));
+        let from = ParticipantId((self.0 >> 32) as u16);
+        let to = ParticipantId((self.0 >> 48) as u16);
         (self.0 & 15 == DELIVER).then_some((from, to, (self.0 >> 4) as u32 & MAX_28_BITS))
     }
 
     pub(crate) fn unpack(self) -> Event {
-        let (low, high) = ((self.0 >> 4) as u32 & MAX_28_BITS, (self.0 >> 32) as u32);
-        let (first, second, who) =
-            (ParticipantId(high as u16), ParticipantId((high >> 16) as u16), ParticipantId(low as u16));
+        let low = (self.0 >> 4) as u32 & MAX_28_BITS;
+        let high = (self.0 >> 32) as u32;
+        let first = ParticipantId(high as u16);
+        let second = ParticipantId((high >> 16) as u16);
+        let who = ParticipantId(low as u16);
         match self.0 & 15 {
             DELIVER => Event::Deliver { from: first, to: second, slot: low },
             1 => Event::Timer { who, timer: TimerId(high) },
@@ -171,7 +174,9 @@ mod tests {
 
     #[test]
     fn an_event_comes_out_of_its_word_as_it_went_in() {
-        let (who, peer, most) = (ParticipantId(u16::MAX), ParticipantId(258), u32::MAX);
+        let who = ParticipantId(u16::MAX);
+        let peer = ParticipantId(258);
+        let most = u32::MAX;
         for event in [
             Event::Deliver { from: who, to: peer, slot: MAX_28_BITS },
             Event::Deliver { from: peer, to: who, slot: 0 },

@@ -97,8 +97,11 @@ impl FaultMix {
     /// Adds the trigger that implements `crash_after_write`.
     fn set_trigger_after_write(&mut self, sync: Duration) {
         if self.crash_after_write > 0.0 {
-            let (chance, delay, lasts) = (self.crash_after_write, sync * 2, self.crash.1);
-            let (when, what) = (TriggerEvent::Wrote, TriggerEffect::Crash);
+            let chance = self.crash_after_write;
+            let delay = sync * 2;
+            let lasts = self.crash.1;
+            let when = TriggerEvent::Wrote;
+            let what = TriggerEffect::Crash;
             self.triggers.push(Trigger { when, focus: 0, rare: false, what, chance, delay, lasts });
         }
     }
@@ -323,7 +326,8 @@ impl World {
     /// nodes and restarts crashed ones.
     pub fn stop_faults(&mut self) {
         let faults = &mut self.core.faults;
-        (faults.mix, faults.round) = (None, faults.round + 1);
+        faults.mix = None;
+        faults.round += 1;
         faults.triggers.clear();
         faults.heals.clear();
         faults.stale_server = StaleServerPlan::default();
@@ -379,7 +383,8 @@ impl World {
     /// Schedules an action, usually a heal, after a random delay in this range.
     pub(crate) fn schedule_action(&mut self, heal: SimFault, delay: (Duration, Duration)) {
         let after = self.core.choices.duration(Stream::FAULTS, delay);
-        let (fault, round) = (self.core.faults.heals.len() as u32, self.core.faults.round);
+        let fault = self.core.faults.heals.len() as u32;
+        let round = self.core.faults.round;
         self.core.faults.heals.push(heal);
         self.core.queue.push(self.core.now + after, Event::Scheduled { fault, round });
     }
@@ -450,7 +455,8 @@ impl World {
 
     /// Isolates one node or a random group, in one or both directions, or cuts a single link.
     fn choose_cut(&mut self) -> Option<FaultAndHeal> {
-        let (shape, victim) = (self.core.choices.choose(Stream::FAULTS, 5), self.random_server());
+        let shape = self.core.choices.choose(Stream::FAULTS, 5);
+        let victim = self.random_server();
         if shape == 4 {
             let other = self.other_than(victim);
             return Some(cut_and_mend(vec![(victim.0, other.0), (other.0, victim.0)]));

@@ -382,10 +382,12 @@ impl Links {
         to: ParticipantId,
         at: Time,
     ) -> Time {
-        let (min, max) = (nanos(net.latency.0), nanos(net.latency.1));
-        let latency = match draws.flip(net.tail.0) {
-            true => draws.between(max, nanos(net.tail.1).max(max)),
-            false => draws.between(min, max),
+        let min = nanos(net.latency.0);
+        let max = nanos(net.latency.1);
+        let latency = if draws.flip(net.tail.0) {
+            draws.between(max, nanos(net.tail.1).max(max))
+        } else {
+            draws.between(min, max)
         };
         let at = Time(at.0.saturating_add(latency));
         if net.regions.is_some() || net.fifo { self.apply_regions_and_fifo(net, from, to, at) } else { at }

@@ -94,7 +94,9 @@ impl Operations {
         let node = target.node_or(NodeId(0));
         let state = &mut self.clients[client as usize];
         state.open = Some(token);
-        let (process, completion, phase) = (state.process, Completion::info(ErrorKind::Abandoned), self.phase);
+        let process = state.process;
+        let completion = Completion::info(ErrorKind::Abandoned);
+        let phase = self.phase;
         let operation = Operation { process, node, request, due: now, sent: now, done: Time::MAX, completion, phase };
         self.all.push(OperationEntry { operation, target, action, client, open: true });
         token
@@ -144,7 +146,8 @@ impl Operations {
         if let Some(completed) = &mut self.completed {
             completed.push_back(token);
         }
-        let (client, sent) = (entry.client, entry.operation.sent);
+        let client = entry.client;
+        let sent = entry.operation.sent;
         if completion.outcome == Outcome::Info {
             // The `info` operation may still take effect, so its process is retired.
             self.clients[client as usize].process = self.next_process();
@@ -307,7 +310,8 @@ impl Operations {
     }
 
     pub(crate) fn describe_invocation(&self, token: Token, by_process: bool) -> String {
-        let (entry, client_name) = (&self.all[token.0 as usize], self.client_name(token, by_process));
+        let entry = &self.all[token.0 as usize];
+        let client_name = self.client_name(token, by_process);
         match self.extended(token) {
             None => format!("{client_name} invokes {}", describe_entry(entry)),
             Some(invocation) => format!("{client_name} invokes {} {}", invocation.request.function, invocation.value()),
@@ -315,11 +319,14 @@ impl Operations {
     }
 
     pub(crate) fn describe_completion(&self, token: Token, by_process: bool) -> String {
-        let (entry, client_name) = (&self.all[token.0 as usize], self.client_name(token, by_process));
-        let (OperationEntry { operation, .. }, request) = (entry, describe_entry(entry));
+        let entry = &self.all[token.0 as usize];
+        let client_name = self.client_name(token, by_process);
+        let OperationEntry { operation, .. } = entry;
+        let request = describe_entry(entry);
         let Completion { outcome, result, error } = operation.completion;
         if let (Some(invocation), Some(answer)) = (self.extended(token), self.answer(token)) {
-            let (function, invocation) = (invocation.request.function, invocation.value());
+            let function = invocation.request.function;
+            let invocation = invocation.value();
             return match outcome {
                 Outcome::Ok => format!("{client_name} ok {function} {invocation} → {}", answer.value()),
                 _ => format!("{client_name} {outcome} {function} {invocation}: {error}"),

@@ -22,10 +22,9 @@ pub(crate) fn install_hook() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         let usual = take_hook();
-        set_hook(Box::new(move |panic| match IN_STEP.get() {
-            true => LAST_LOCATION.set(location_of(panic)),
-            false => usual(panic),
-        }));
+        set_hook(Box::new(
+            move |panic| if IN_STEP.get() { LAST_LOCATION.set(location_of(panic)) } else { usual(panic) },
+        ));
     });
 }
 

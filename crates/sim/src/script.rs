@@ -141,9 +141,10 @@ impl Interpreter<'_> {
 
     fn render_line(&self, line: &TranscriptLine, output: &mut String) {
         let text = self.with_key_names(&line.text);
-        let _ = match self.times {
-            true => writeln!(output, "{:>6}ms  {text}", line.at.0 / 1_000_000),
-            false => writeln!(output, "{text}"),
+        let _ = if self.times {
+            writeln!(output, "{:>6}ms  {text}", line.at.0 / 1_000_000)
+        } else {
+            writeln!(output, "{text}")
         };
     }
 

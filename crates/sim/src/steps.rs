@@ -176,7 +176,8 @@ impl World {
         if let Some(TimedStep { step: Step::Act(_, disk_choices, boot_choices), .. }) =
             self.log.steps.as_mut().and_then(|steps| steps.get_mut(index.wrapping_sub(1)))
         {
-            (*disk_choices, *boot_choices) = (disk, boot);
+            *disk_choices = disk;
+            *boot_choices = boot;
         }
     }
 }
@@ -220,7 +221,8 @@ impl StepReplay {
     ) -> StepReplay {
         (0..clients).for_each(|_| _ = world.add_client());
         world.log.is_replaying = true;
-        let (sent, undelivered) = (BTreeMap::new(), BTreeMap::new());
+        let sent = BTreeMap::new();
+        let undelivered = BTreeMap::new();
         let mut replay = StepReplay {
             world,
             sent,
@@ -390,7 +392,8 @@ impl StepReplay {
             match event.unpack() {
                 Event::Deliver { from, to, slot } => {
                     self.world.core.links.count_arrived(from, to); // it may never be delivered
-                    let (id, kind) = (self.world.actors.message_id(slot), self.world.actors.kind(slot));
+                    let id = self.world.actors.message_id(slot);
+                    let kind = self.world.actors.kind(slot);
                     self.sent.insert(id, (from, to, slot));
                     self.undelivered.entry((from.0, to.0, kind)).or_default().insert(id);
                 }

@@ -283,7 +283,8 @@ impl SimCore {
         for index in 0..self.faults.triggers.len() {
             if let Some(mut after) = self.try_fire(index, when, signature) {
                 if when == TriggerEvent::Sent && self.faults.triggers[index].what == TriggerEffect::CrashMidSend {
-                    (self.faults.crashing_sender, after) = (Some((who, self.now)), Duration::ZERO);
+                    self.faults.crashing_sender = Some((who, self.now));
+                    after = Duration::ZERO;
                 }
                 // One nanosecond later, so that a fault script reproduces the same order of events.
                 self.queue.push(self.now + after + Duration::from_nanos(1), self.faults.trigger_event(who, index));
@@ -358,7 +359,8 @@ impl World {
     /// alert the server. Only one server is affected at a time: a new one replaces the previous one
     /// if the links of that one are not cut yet.
     fn feed_stale_messages(&mut self, node: u16, (min, max): (Duration, Duration)) {
-        let (now, previous) = (self.core.now, self.core.faults.stale_server.clone());
+        let now = self.core.now;
+        let previous = self.core.faults.stale_server.clone();
         if now >= previous.cut_at && now < previous.healed_at {
             return;
         }

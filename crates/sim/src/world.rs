@@ -289,7 +289,8 @@ impl World {
 
     /// Replaces the rule of a directed link. [`LinkRule::CLEAR`] removes it.
     pub fn set_link(&mut self, from: Address, to: Address, rule: LinkRule) {
-        let (from, to) = (ParticipantId::at(from, self.core.servers), ParticipantId::at(to, self.core.servers));
+        let from = ParticipantId::at(from, self.core.servers);
+        let to = ParticipantId::at(to, self.core.servers);
         self.core.links.set(from, to, (!rule.is_clear()).then_some(rule));
         self.log_line(format!("{} -> {}: {rule}", self.core.name(from), self.core.name(to)));
     }
@@ -303,7 +304,8 @@ impl World {
     /// Drops the messages of one kind ([`proto::Message::kind`]) on one direction of a link, until
     /// healed.
     pub fn drop_kind(&mut self, from: Address, to: Address, kind: &str) {
-        let (from, to) = (ParticipantId::at(from, self.core.servers), ParticipantId::at(to, self.core.servers));
+        let from = ParticipantId::at(from, self.core.servers);
+        let to = ParticipantId::at(to, self.core.servers);
         self.core.links.filter(from, to, kind);
     }
 
@@ -850,7 +852,8 @@ impl World {
     fn log_message(&mut self, from: ParticipantId, to: ParticipantId, slot: u32, note: &str) {
         if self.core.trace.records(Transcript::Story) {
             let description = self.actors.describe(slot, self.core.trace.records(Transcript::Full));
-            let (from, to) = (self.core.name(from), self.core.name(to));
+            let from = self.core.name(from);
+            let to = self.core.name(to);
             let arrow = if note.is_empty() { "→" } else { "⇥" };
             self.log_line(format!("{from} {arrow} {to}  {description}{note}"));
         }

@@ -192,7 +192,8 @@ mod tests {
     fn totals(samples: &[&[(u32, u32, u64, u64)]]) -> Vec<u128> {
         let mut account = CpuAccount::default();
         let process = |&(pid, parent, own, children): &(u32, u32, u64, u64)| {
-            let (own, children) = (Duration::from_millis(own), Duration::from_millis(children));
+            let own = Duration::from_millis(own);
+            let children = Duration::from_millis(children);
             ((pid, 0), ProcessTimes { parent, own, children, ..ProcessTimes::default() })
         };
         let total = |sample: &&[(u32, u32, u64, u64)]| {

@@ -182,7 +182,8 @@ impl DockerProject {
     /// Lists and removes until none is left: the engine may still be busy with a request of a
     /// client that was killed.
     fn remove_all(&self, kind: &str, list: &[&str], options: &[&str]) -> Result<usize> {
-        let (mut count, mut removed) = (0, Ok(String::new()));
+        let mut count = 0;
+        let mut removed = Ok(String::new());
         for attempt in 0..5 {
             let listed = self.run([kind, "ls"].iter().chain(list))?;
             if listed.trim().is_empty() {

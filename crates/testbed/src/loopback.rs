@@ -143,7 +143,8 @@ impl RelayedLinks {
     /// from `before`. A frame between the two counts for both.
     fn record_change(&mut self, change: &LinkChange, before: &Counters, after: &Counters) -> Vec<Evidence> {
         let link = (change.from, change.to);
-        let (from, to) = (change.from.into(), change.to.into());
+        let from = change.from.into();
+        let to = change.to.into();
         let count = |counters: &Counters| counters.get(&link).copied().unwrap_or_default();
         let ended = self.rules.remove(&link).map(|(rule, began)| {
             let during = count(after) - began;

@@ -121,7 +121,8 @@ impl Namespaces {
         let between_nodes =
             NodeId::pairs(self.node_count).map(|(from, to)| (link_id(from, to), regions.latency(from, to)));
         let with_clients = NodeId::all(self.node_count).flat_map(|node| {
-            let (host, clients) = (Host::of_node(node), Host::DISTANT_CLIENTS);
+            let host = Host::of_node(node);
+            let clients = Host::DISTANT_CLIENTS;
             [(host, clients), (clients, host)].map(|link| (link, regions.client_latency(node)))
         });
         between_nodes.chain(with_clients).filter(|(_, latency)| !latency.is_zero()).collect()
@@ -167,11 +168,13 @@ impl Namespaces {
             link.rule = rule;
             link.counters
         })?;
-        let ended = match rule.is_clear() {
-            true => self.rules.remove(&(from, to)),
-            false => self.rules.insert((from, to), (rule, counted)),
+        let ended = if rule.is_clear() {
+            self.rules.remove(&(from, to))
+        } else {
+            self.rules.insert((from, to), (rule, counted))
         };
-        let (from, to) = (from.into(), to.into());
+        let from = from.into();
+        let to = to.into();
         let ended = ended.map(|(rule, began)| Evidence::RuleEnded {
             from,
             to,

@@ -82,7 +82,8 @@ impl fmt::Display for Ruleset {
 pub fn parse_counters(listing: &str) -> BTreeMap<String, LinkCounters> {
     let listing: Value = serde_json::from_str(listing).unwrap_or_default();
     let parse = |counter: &Value| {
-        let (dropped, dropped_bytes) = (counter["packets"].as_u64()?, counter["bytes"].as_u64()?);
+        let dropped = counter["packets"].as_u64()?;
+        let dropped_bytes = counter["bytes"].as_u64()?;
         Some((
             counter["name"].as_str()?.to_string(),
             LinkCounters { dropped, dropped_bytes, ..LinkCounters::default() },

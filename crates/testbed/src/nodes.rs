@@ -129,7 +129,8 @@ impl Nodes {
             let slot = self.slots.entry(node).or_default();
             slot.programs.truncate(index);
             slot.programs.push(RunningProgram { program: program.clone(), child, exit: None });
-            (slot.starts, slot.first_start) = (starts, slot.first_start.or(process.map(|process| process.start)));
+            slot.starts = starts;
+            slot.first_start = slot.first_start.or(process.map(|process| process.start));
             if let Some(process) = process {
                 let recorded = self.tag.record(|entry| entry.add_process(process));
                 // The run was cleaned up meanwhile, so the process must not survive.

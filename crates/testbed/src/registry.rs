@@ -125,7 +125,8 @@ impl Registry {
     pub fn register_unique(&self, run: &str, run_dir: &Path) -> Result<Guard> {
         // The name of a folder may be longer than a run's, and have dots and letters of any script.
         let run: String = run.replace(|c: char| c == '.' || !c.is_ascii(), "_").chars().take(60).collect();
-        let (mut name, mut copy) = (run.clone(), 1);
+        let mut name = run.clone();
+        let mut copy = 1;
         loop {
             match reserve_name(&name) {
                 Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
@@ -449,7 +450,8 @@ impl SweepReport {
 
 fn kill_processes(entry: &StateFile, swept: &mut SweepReport) {
     let inodes: Vec<u64> = entry.namespaces.iter().filter_map(|name| namespace_inode(name)).collect();
-    let (tag, mark) = (format!("{RUN_VARIABLE}={}", entry.run), entry.mark());
+    let tag = format!("{RUN_VARIABLE}={}", entry.run);
+    let mark = entry.mark();
     // Recorded numbers mean nothing after a reboot.
     let recorded: &[ProcessIdentity] = if entry.owner.boot == boot() { &entry.processes } else { &[] };
     let is_ours = |process: &Process| {

@@ -64,10 +64,12 @@ impl SampledNode {
         let cpu_before = self.account.cpu();
         let wait_before = self.account.wait();
         self.account.update(processes);
-        let mut sample = NodeSample::default();
-        sample.seconds = self.sampled_at.replace(Instant::now())?.elapsed().as_secs_f64();
-        sample.cpu = (self.account.cpu() - cpu_before).as_secs_f64();
-        sample.processor_wait = (self.account.wait() - wait_before).as_secs_f64();
+        let mut sample = NodeSample {
+            seconds: self.sampled_at.replace(Instant::now())?.elapsed().as_secs_f64(),
+            cpu: (self.account.cpu() - cpu_before).as_secs_f64(),
+            processor_wait: (self.account.wait() - wait_before).as_secs_f64(),
+            ..NodeSample::default()
+        };
 
         let active = self.account.active_processes();
         let threads = active.iter().flat_map(|process| process.threads.iter().map(|(id, time)| (*time, *id)));

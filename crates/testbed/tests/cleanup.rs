@@ -33,7 +33,8 @@ fn nodes_die_with_the_bench() {
 #[test]
 fn a_sweep_kills_daemons_of_the_dead_and_leaves_the_living_alone() {
     let stage = Sandbox::new();
-    let (dead, living) = (run_id("dead"), run_id("living"));
+    let dead = run_id("dead");
+    let living = run_id("living");
     let lost = victim(&stage, &dead, "setsid sleep 300 & wait");
     let other = victim(&stage, &living, "setsid sleep 300 & wait");
     eventually("both runs have their daemon", || tagged(&dead).len() == 2 && tagged(&living).len() == 2);
@@ -102,7 +103,8 @@ fn a_state_file_that_cannot_be_read_is_reported_and_kept() {
 
 #[test]
 fn runs_of_one_name_in_two_registries_share_neither_processes_nor_keys() {
-    let (stages, run) = ([Sandbox::new(), Sandbox::new()], run_id("twins"));
+    let stages = [Sandbox::new(), Sandbox::new()];
+    let run = run_id("twins");
     let [first, second] = stages.each_ref().map(|it| it.registry.register_unique(&run, it.dir.path()).unwrap());
     let mut bed = testbed(&second, 1);
     bed.start(NodeId(0), &stages[1].shell("sleep 60")).unwrap();
@@ -117,7 +119,8 @@ fn runs_of_one_name_in_two_registries_share_neither_processes_nor_keys() {
 #[test]
 fn victim_bench() {
     let Some(registry) = std::env::var_os(REGISTRY) else { return };
-    let (run, script) = (std::env::var(RUN).unwrap(), std::env::var(SCRIPT).unwrap());
+    let run = std::env::var(RUN).unwrap();
+    let script = std::env::var(SCRIPT).unwrap();
     let registry = Registry::at(Path::new(&registry)).unwrap();
     let stage = Sandbox::new();
     let guard = registry.register(&run, stage.dir.path()).unwrap();

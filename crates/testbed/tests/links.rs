@@ -205,7 +205,8 @@ fn a_delay_holds_frames_back_and_keeps_their_order() {
 fn a_receiver_that_stops_reading_makes_the_sender_wait_and_loses_nothing() {
     let pair = Pair::new("pressure");
     let (up, down) = pair.connected();
-    let (count, text) = (3_000, "x".repeat(10_000));
+    let count = 3_000;
+    let text = "x".repeat(10_000);
     let sender = std::thread::spawn(move || {
         (0..count).for_each(|_| say(&up, &text));
         up

@@ -57,7 +57,8 @@ impl Cluster {
     /// How many datagrams the node has received from each address, asked from the namespace of
     /// clients.
     fn received(&self, node: NodeId) -> BTreeMap<String, u64> {
-        let (client, address) = (self.bed.client_namespace(), self.layout.address(node, "peer").unwrap());
+        let client = self.bed.client_namespace();
+        let address = self.layout.address(node, "peer").unwrap();
         let asked = std::thread::spawn(move || {
             client.enter().unwrap();
             let mut text = String::new();
@@ -169,7 +170,8 @@ fn two_runs_use_the_same_addresses_side_by_side_and_leave_nothing() {
         Vec::from_iter(names.filter(|name| !["veth", "br-", "docker"].iter().any(|start| name.starts_with(start))))
     };
     let before = interfaces();
-    let (one, other) = (Cluster::new("one", 2), Cluster::new("other", 2));
+    let one = Cluster::new("one", 2);
+    let other = Cluster::new("other", 2);
     let added = Vec::from_iter(interfaces().into_iter().filter(|name| !before.contains(name)));
     assert!(added.is_empty(), "nothing is added to the machine's own network: {added:?}");
     eventually("both clusters talk", || one.from(1, 2) > 0 && other.from(1, 2) > 0);
@@ -244,7 +246,8 @@ fn node_program() {
     let socket = UdpSocket::bind(own).unwrap();
     let listener = TcpListener::bind(own).unwrap();
     let counts: Arc<Mutex<BTreeMap<String, u64>>> = Arc::default();
-    let (hearing, heard) = (socket.try_clone().unwrap(), counts.clone());
+    let hearing = socket.try_clone().unwrap();
+    let heard = counts.clone();
     std::thread::spawn(move || {
         while let Ok((_, from)) = hearing.recv_from(&mut [0]) {
             *heard.lock().unwrap().entry(from.ip().to_string()).or_default() += 1;

@@ -12,7 +12,8 @@ use testbed::{Framing, Relay, Route};
 #[ignore = "needs idle processors: cargo xtask test"]
 fn connections_that_ended_in_every_way_keep_no_relay_busy() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (from, to) = (NodeId(0), NodeId(1));
+    let from = NodeId(0);
+    let to = NodeId(1);
     let route = Route { from, to, target: listener.local_addr().unwrap() };
     let relay = Relay::start(&[route], Framing::Bytes, Seed(1)).unwrap();
     let dial = || TcpStream::connect(relay.addresses()[0]).unwrap();

@@ -19,7 +19,8 @@ pub fn guarded(contents: &mut Contents, call: &Call, _list: &[i64]) -> bool {
         ObjectAction::Write => {
             // A greater token may come from an acquire of unknown outcome.
             let has_latest_token = call.result >= contents.number;
-            (contents.number, contents.values) = (call.result, vec![call.argument]);
+            contents.number = call.result;
+            contents.values = vec![call.argument];
             has_latest_token
         }
         ObjectAction::Read => !is_ok || call.result == contents.values.first().copied().unwrap_or(NOTHING),
@@ -29,7 +30,8 @@ pub fn guarded(contents: &mut Contents, call: &Call, _list: &[i64]) -> bool {
 
 /// A random execution in which leases expire silently, with a share of its calls falsified.
 pub fn random_guarded(rng: &mut Rng, falsified_share: f64) -> Objects {
-    let (mut last_token, mut content) = (0, NOTHING);
+    let mut last_token = 0;
+    let mut content = NOTHING;
     // The id, the token and the last completion time of each process.
     let mut processes = [(0, 0, 0), (1, 0, 0), (2, 0, 0)];
     let mut calls: Vec<Call> = Vec::new();
@@ -45,7 +47,9 @@ pub fn random_guarded(rng: &mut Rng, falsified_share: f64) -> Objects {
         match rng.below(4) {
             0 => call.result = content,
             1 if *token > 0 => {
-                (call.action, call.result, call.argument) = (ObjectAction::Write, *token, i as i64 + 1);
+                call.action = ObjectAction::Write;
+                call.result = *token;
+                call.argument = i as i64 + 1;
                 if *token < last_token {
                     call.outcome = Outcome::Fail;
                 } else {
@@ -55,13 +59,16 @@ pub fn random_guarded(rng: &mut Rng, falsified_share: f64) -> Objects {
             2 if *token > 0 => (call.action, *token) = (ObjectAction::Release, 0),
             _ => {
                 last_token += rng.within(1..=2) as i64;
-                (call.action, call.result, *token) = (ObjectAction::Acquire, last_token, last_token);
+                call.action = ObjectAction::Acquire;
+                call.result = last_token;
+                *token = last_token;
             }
         }
         if call.outcome == Outcome::Ok && rng.chance(0.15) {
             call.outcome = Outcome::Info;
             call.result = if call.action == ObjectAction::Write { call.result } else { NOTHING };
-            (*process, *token) = (*process + 3, 0);
+            *process += 3;
+            *token = 0;
         }
         calls.push(call);
     }

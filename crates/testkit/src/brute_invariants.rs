@@ -73,7 +73,8 @@ pub fn at_least_once(history: &Objects) -> bool {
         history.calls.iter().filter(|c| c.action == ObjectAction::Enqueue && c.argument == call.argument).count() == 1
     };
     let reordered = |a: &Call, b: &Call| {
-        let (a_deliveries, b_deliveries) = (deliveries(history, a.argument), deliveries(history, b.argument));
+        let a_deliveries = deliveries(history, a.argument);
+        let b_deliveries = deliveries(history, b.argument);
         let overtakes_a = |of_b: &&Call| a_deliveries.iter().all(|of_a| of_b.completed < of_a.invoked);
         a.process == b.process
             && a.invoked < b.invoked
@@ -228,7 +229,8 @@ pub fn log_remarks(history: &Objects) -> (usize, usize) {
 /// The offset of the consumer's previous record in the same log, which `poll` must follow. `None`
 /// if there is none, or if an assignment or a rebalance may have moved the consumer since.
 fn previous_offset(history: &Objects, earlier: &[Record], poll: &Record) -> Option<i64> {
-    let (calls, rebalances) = (&history.calls, records(history, REBALANCE));
+    let calls = &history.calls;
+    let rebalances = records(history, REBALANCE);
     let same_process = |op: &usize| calls[*op].process == calls[poll.op].process;
     let advances_consumer = |record: &&Record| {
         record.log == poll.log && same_process(&record.op) && (record.op == poll.op || calls[record.op].is_ok())
@@ -253,7 +255,8 @@ pub fn random_bank(rng: &mut Rng) -> Objects {
     let mut history = Objects::default();
     for at in 0..rng.within(2..=5) {
         let first = rng.below(11) as i64;
-        let (mut a, b) = (first, 10 - first);
+        let mut a = first;
+        let b = 10 - first;
         match rng.below(20) {
             0 => a = NOTHING,
             1 => a -= 12,
@@ -357,9 +360,11 @@ pub fn random_logs(rng: &mut Rng) -> Objects {
     let outcomes = [Outcome::Ok, Outcome::Ok, Outcome::Ok, Outcome::Ok, Outcome::Info, Outcome::Fail];
     let mut operations: Vec<(Call, Vec<i64>)> = Vec::new();
     let mut logs: [Vec<i64>; 2] = [Vec::new(), Vec::new()];
-    let (mut positions, mut open_transaction) = ([[0_usize; 2]; 2], [None; 2]);
+    let mut positions = [[0_usize; 2]; 2];
+    let mut open_transaction = [None; 2];
     for i in 0..rng.within(2..=12) {
-        let (log, process) = (rng.below(2) as usize, rng.below(2) as usize);
+        let log = rng.below(2) as usize;
+        let process = rng.below(2) as usize;
         let mut call = Call::new(process as u32, ObjectAction::Log, i * 2, i * 2 + 1);
         call.outcome = *rng.pick(&outcomes);
         if rng.chance(0.12) {
@@ -377,7 +382,8 @@ pub fn random_logs(rng: &mut Rng) -> Objects {
             call.completed = i * 2 + 1;
         }
         if rng.chance(0.5) {
-            let (value, offset) = (i as i64 + 1, logs[log].len() as i64);
+            let value = i as i64 + 1;
+            let offset = logs[log].len() as i64;
             if call.is_ok() || rng.chance(if call.may_have_happened() { 0.5 } else { 0.1 }) {
                 logs[log].push(value);
             }

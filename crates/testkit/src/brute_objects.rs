@@ -84,7 +84,8 @@ pub fn set(contents: &mut Contents, call: &Call, list: &[i64]) -> bool {
         }
         ObjectAction::Contains => may_return(call, i64::from(is_member)),
         _ => {
-            let (mut members, mut seen) = (contents.values.clone(), list.to_vec());
+            let mut members = contents.values.clone();
+            let mut seen = list.to_vec();
             members.sort_unstable();
             seen.sort_unstable();
             call.outcome != Outcome::Ok || members == seen
@@ -104,7 +105,8 @@ pub fn counter(contents: &mut Contents, call: &Call, _list: &[i64]) -> bool {
 /// Whether this is the rule of a counter. It is tested by behaviour, because function addresses are
 /// not unique.
 fn is_counter(rule: Rule) -> bool {
-    let (mut contents, add) = (Contents::default(), Call { argument: 7, ..Call::new(0, ObjectAction::Add, 0, 0) });
+    let mut contents = Contents::default();
+    let add = Call { argument: 7, ..Call::new(0, ObjectAction::Add, 0, 0) };
     rule(&mut contents, &add, &[]) && contents.number == 7
 }
 
@@ -213,7 +215,8 @@ pub fn random_objects(rng: &mut Rng, mix: ObjectMix) -> Objects {
             if processes[slot].1 >= at {
                 continue;
             }
-            (call.process, call.invoked) = (processes[slot].0, call.invoked.max(processes[slot].1 + 1));
+            call.process = processes[slot].0;
+            call.invoked = call.invoked.max(processes[slot].1 + 1);
             processes[slot].1 = call.completed;
         }
         call.argument = match call.action {
@@ -228,7 +231,8 @@ pub fn random_objects(rng: &mut Rng, mix: ObjectMix) -> Objects {
         let list = if took_effect { execute(&mut contents, &mut call, mix.rule) } else { Some(Vec::new()) };
         let Some(mut list) = list else { continue };
         if pending {
-            (call.outcome, call.result) = (Outcome::Info, NOTHING);
+            call.outcome = Outcome::Info;
+            call.result = NOTHING;
             processes[slot].0 += if mix.sequential { 3 } else { 0 };
             list.clear();
         }

@@ -10,7 +10,8 @@ use crate::brute_invariants::{ok_calls, possible_calls};
 /// Whether no element is read before its addition began, and the final reads of all processes agree
 /// and contain every acknowledged element. `None` if there is no final read.
 pub fn broadcast(history: &Objects) -> Option<bool> {
-    let (added, reads) = (ok_calls(history, ObjectAction::Add), ok_calls(history, ObjectAction::Read));
+    let added = ok_calls(history, ObjectAction::Add);
+    let reads = ok_calls(history, ObjectAction::Read);
     let explained = |read: &&Call| {
         let was_added = |element: i64| {
             possible_calls(history, ObjectAction::Add)
@@ -139,7 +140,8 @@ pub fn random_watchers(rng: &mut Rng) -> Objects {
         1 => order.swap(index, index.saturating_sub(1)),
         _ => {}
     }
-    let (mut at, start) = ([0, 1, 2].map(|_| rng.below(order.len() as u64) as usize), rng.within(8..=24));
+    let mut at = [0, 1, 2].map(|_| rng.below(order.len() as u64) as usize);
+    let start = rng.within(8..=24);
     for i in 0..rng.within(1..=6) {
         let process = rng.below(3) as usize;
         let end = (at[process] + rng.below(4) as usize).min(order.len());

@@ -230,7 +230,8 @@ fn is_known_read(op: &MicroOp) -> bool {
 }
 
 fn must_precede(history: &Transactions, keep: Keep, a: u32, b: u32) -> bool {
-    let (first, second) = (a as usize, b as usize);
+    let first = a as usize;
+    let second = b as usize;
     match keep {
         Keep::Nothing => false,
         Keep::Sessions => {

@@ -50,7 +50,8 @@ impl Server {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = listener.local_addr().expect("its address");
         let stopped = Arc::new(AtomicBool::new(false));
-        let (answer, stop) = (Arc::new(answer), stopped.clone());
+        let answer = Arc::new(answer);
+        let stop = stopped.clone();
         let thread = std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 if stop.load(Ordering::Relaxed) {
@@ -126,7 +127,8 @@ impl Store {
 /// Starts a store that serves one request at a time, each taking `service`. The next request
 /// compensates for an oversleep, so the throughput limit is exact.
 pub fn slow_store(service: Duration) -> Server {
-    let (store, free_from) = (Store::default(), Mutex::new(Instant::now()));
+    let store = Store::default();
+    let free_from = Mutex::new(Instant::now());
     Server::start(move |request| {
         let (done, (status, body)) = {
             let mut free_from = free_from.lock().unwrap_or_else(PoisonError::into_inner);

@@ -35,7 +35,8 @@ pub fn check(folder: impl AsRef<Path>, play: impl Fn(&str) -> String) {
 
 /// The first differing lines, with the preceding lines as context.
 fn difference(file: &Path, expected: &str, actual: &str) -> String {
-    let (expected, actual): (Vec<_>, Vec<_>) = (expected.lines().collect(), actual.lines().collect());
+    let expected: Vec<_> = expected.lines().collect();
+    let actual: Vec<_> = actual.lines().collect();
     let same = expected.iter().zip(&actual).take_while(|(a, b)| a == b).count();
     let mut text = format!("\n{}:{}\n", file.display(), same + 1);
     let show = |mark: char, lines: &[&str]| lines.iter().take(8).map(|l| format!("{mark} {l}\n")).collect::<String>();

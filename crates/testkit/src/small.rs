@@ -102,7 +102,8 @@ fn operation(process: u32, request: Request, completion: Completion) -> Operatio
 }
 
 fn with_span(mut op: Operation, (sent, done): (u64, u64)) -> Operation {
-    (op.due, op.sent) = (Time(sent), Time(sent));
+    op.due = Time(sent);
+    op.sent = Time(sent);
     op.done = if op.completion.outcome == Outcome::Info { Time::MAX } else { Time(done) };
     op
 }
@@ -192,7 +193,8 @@ fn falsify(rng: &mut Rng, op: &mut Operation, count: u64) {
         Function::Cas if false_value != op.request.argument => op.request.expected = false_value,
         _ if op.done != Time::MAX => {
             let delay = rng.within(0..=6);
-            (op.sent, op.done) = (Time(op.sent.0 + delay), Time(op.done.0 + delay));
+            op.sent = Time(op.sent.0 + delay);
+            op.done = Time(op.done.0 + delay);
         }
         _ => {}
     }

@@ -171,7 +171,8 @@ impl Shape {
                 from * in_ramp + slope * in_ramp * in_ramp / 2.0 + to * (t - in_ramp)
             }
             Shape::Steps(steps) => {
-                let (mut start, mut total) = (0.0, 0.0);
+                let mut start = 0.0;
+                let mut total = 0.0;
                 for (i, step) in steps.iter().enumerate() {
                     let lasts = if i + 1 == steps.len() { f64::INFINITY } else { step.lasts.as_secs_f64() };
                     let elapsed = (t - start).clamp(0.0, lasts);

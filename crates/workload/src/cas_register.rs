@@ -119,7 +119,8 @@ impl CasRegister {
             };
             if takes_effect {
                 let [value, before] = &mut self.expected[self.keys.key(earlier) as usize];
-                (*before, *value) = (*value, self.values.number(earlier));
+                *before = *value;
+                *value = self.values.number(earlier);
             }
         }
         self.next = index;
@@ -177,7 +178,8 @@ mod tests {
     #[test]
     fn a_request_depends_on_seed_and_index_alone() {
         let options = Options { keys: 5, ..Options::default() };
-        let (mut one, mut two) = (CasRegister::new(Seed(5), &options), CasRegister::new(Seed(5), &options));
+        let mut one = CasRegister::new(Seed(5), &options);
+        let mut two = CasRegister::new(Seed(5), &options);
         let there: Vec<_> = (0..300).map(|i| one.request(i)).collect();
         for i in [299, 3, 150, 149, 151, 0] {
             assert_eq!(two.request(i), there[i as usize], "request {i} out of order");

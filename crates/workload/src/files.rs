@@ -41,8 +41,10 @@ pub static FILES: Workload = Workload {
     ],
     build: |section, seed| {
         let shares = MIX_NAMES.map(|name| if name == "read" { (name, 0.4) } else { crate::mix::declared(name) });
-        let (choice, io) = (Choice::from_plan(section, seed, shares, FILES.options), io_settings(section));
-        let (sync, seed) = (section.or_declared::<bool>(FILES.options, "sync"), seed.derive("files").0);
+        let choice = Choice::from_plan(section, seed, shares, FILES.options);
+        let io = io_settings(section);
+        let sync = section.or_declared::<bool>(FILES.options, "sync");
+        let seed = seed.derive("files").0;
         Some(Box::new(FilesGenerator { choice: choice?, io: io?, sync, seed, created: Vec::new() }))
     },
 };
@@ -128,8 +130,8 @@ fn new_file(index: u64) -> String {
 fn io_settings(section: &Table<'_>) -> Option<Vec<(&'static str, Datum)>> {
     let [size, seq, rand] =
         ["file_size", "seq_block", "rand_block"].map(|key| section.or_declared::<Size>(FILES.options, key).0);
-    let (batch, direct) =
-        (section.or_declared::<u64>(FILES.options, "batch"), section.or_declared::<bool>(FILES.options, "direct"));
+    let batch = section.or_declared::<u64>(FILES.options, "batch");
+    let direct = section.or_declared::<bool>(FILES.options, "direct");
     let divides = |part: u64, whole: u64| whole > 0 && part > 0 && whole.is_multiple_of(part);
     let rules = [
         ("rand_block", divides(SECTOR, rand), "choose a multiple of 512 bytes, like `4KiB`"),

@@ -69,14 +69,16 @@ impl GuardedFileGenerator {
 impl Generator for GuardedFileGenerator {
     fn invocation(&mut self, index: u64, process: u32) -> Invocation {
         let invoke = |function, file, value: Datum| Invocation::new("guarded-file", function, file, value);
-        let (name, writes) = (self.name(process), self.choice.function(index) == WRITE);
+        let name = self.name(process);
+        let writes = self.choice.function(index) == WRITE;
         match self.held.get_mut(&process) {
             Some(HeldLock { file, uses: 0, .. }) => invoke(Function::Release, *file, name),
             Some(HeldLock { file, token, uses }) => {
                 *uses -= 1;
-                match writes {
-                    true => invoke(Function::Write, *file, [token.clone(), value(index)].into()),
-                    false => invoke(Function::Read, *file, token.clone()),
+                if writes {
+                    invoke(Function::Write, *file, [token.clone(), value(index)].into())
+                } else {
+                    invoke(Function::Read, *file, token.clone())
                 }
             }
             None => {

@@ -237,7 +237,8 @@ impl Generator for KafkaGenerator {
 
     fn follow_up(&self, read: &Invocation, answer: &Answer) -> Option<Invocation> {
         let (log, from) = read.body.items().first()?.items().get(1)?.pairs().first()?;
-        let (log, from) = (number(log)?, from.integer()?);
+        let log = number(log)?;
+        let from = from.integer()?;
         let mut reader = Consumer::default();
         answer.body.items().iter().for_each(|step| reader.advance(step));
         let next = reader.next.get(&log).map_or(from, |next| from.max(*next));

@@ -49,7 +49,8 @@ impl LoadShape {
             }
             Some(amount)
         };
-        let (stages, iterations) = (read_stages(section), amount("iterations"));
+        let stages = read_stages(section);
+        let iterations = amount("iterations");
         for (key, is_set) in [("stages", !stages.is_empty()), ("iterations", iterations.is_some())] {
             if is_set && !is_closed {
                 section.error(key, format!("`{key}` needs a closed loop of users"), "write `profile = \"closed\"`");
@@ -74,9 +75,12 @@ impl LoadShape {
     /// The first time from `from` on at which this user is active, if there is one. User `u`, from
     /// 0, is active while the number of users is above `u`.
     pub fn next_active(&self, user: u64, from: Duration) -> Option<Duration> {
-        let (mut start, mut before, user) = (Duration::ZERO, 0.0, user as f64);
+        let mut start = Duration::ZERO;
+        let mut before = 0.0;
+        let user = user as f64;
         for stage in &self.stages {
-            let (end, after) = (start.saturating_add(stage.over), stage.users as f64);
+            let end = start.saturating_add(stage.over);
+            let after = stage.users as f64;
             let crossing = || start.saturating_add(stage.over.mul_f64((user - before) / (after - before)));
             let active = match (before > user, after > user) {
                 (true, true) => start..end,
@@ -87,7 +91,8 @@ impl LoadShape {
             if active.start.max(from) < active.end {
                 return Some(active.start.max(from));
             }
-            (start, before) = (end, after);
+            start = end;
+            before = after;
         }
         (self.stages.is_empty() || before > user).then(|| start.max(from))
     }
@@ -95,7 +100,8 @@ impl LoadShape {
 
 pub(crate) fn read_stages(section: &Table<'_>) -> Vec<UserStage> {
     let read = |stage: &Table<'_>| {
-        let (users, over) = (stage.need("users"), stage.need("over"));
+        let users = stage.need("users");
+        let over = stage.need("over");
         Some(UserStage { users: users?, over: over? })
     };
     section.tables("stages").iter().filter_map(read).collect()

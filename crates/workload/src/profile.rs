@@ -219,14 +219,17 @@ fn closed(section: &Table<'_>) -> Option<Profile> {
 }
 
 fn ramp(section: &Table<'_>) -> Option<Shape> {
-    let (to, over) = (positive_rate(section, "to"), positive_duration(section, "over"));
+    let to = positive_rate(section, "to");
+    let over = positive_duration(section, "over");
     let Rate(from) = section.or_declared(RAMP.fields, "from");
     Some(Shape::Ramp { from, to: to?, over: over? })
 }
 
 fn steps(section: &Table<'_>) -> Option<Shape> {
-    let (rates, every) = (section.need::<Vec<Rate>>("steps"), positive_duration(section, "every"));
-    let (rates, lasts) = (rates?, every?);
+    let rates = section.need::<Vec<Rate>>("steps");
+    let every = positive_duration(section, "every");
+    let rates = rates?;
+    let lasts = every?;
     if rates.is_empty() {
         section.error("steps", "`steps` is empty", "give at least one rate");
         return None;
@@ -235,17 +238,25 @@ fn steps(section: &Table<'_>) -> Option<Shape> {
 }
 
 fn spike(section: &Table<'_>) -> Option<Shape> {
-    let (rate, peak) = (positive_rate(section, "rate"), positive_rate(section, "peak"));
-    let (at, lasts) = (section.need::<Duration>("at"), positive_duration(section, "lasts"));
-    let (rate, peak, at, lasts) = (rate?, peak?, at?, lasts?);
+    let rate = positive_rate(section, "rate");
+    let peak = positive_rate(section, "peak");
+    let at = section.need::<Duration>("at");
+    let lasts = positive_duration(section, "lasts");
+    let rate = rate?;
+    let peak = peak?;
+    let at = at?;
+    let lasts = lasts?;
     let step = |rate, lasts| RateStep { rate, lasts };
     Some(Shape::Steps(vec![step(rate, at), step(peak, lasts), step(rate, Duration::MAX)]))
 }
 
 fn sine(section: &Table<'_>) -> Option<Shape> {
-    let (mean, amplitude) = (positive_rate(section, "rate"), section.need::<Rate>("amplitude"));
+    let mean = positive_rate(section, "rate");
+    let amplitude = section.need::<Rate>("amplitude");
     let period = positive_duration(section, "period");
-    let (mean, Rate(amplitude), period) = (mean?, amplitude?, period?);
+    let mean = mean?;
+    let Rate(amplitude) = amplitude?;
+    let period = period?;
     if amplitude > mean {
         section.error("amplitude", "the wave would fall below nothing", "choose at most `rate`");
         return None;

@@ -90,7 +90,8 @@ impl Dataset {
     }
 
     fn from_plan(name: &str, table: &Table<'_>) -> Option<Dataset> {
-        let (count, seed) = (table.need::<u64>("count"), Seed(table.or_declared(DATASET.fields, "seed")).derive(name));
+        let count = table.need::<u64>("count");
+        let seed = Seed(table.or_declared(DATASET.fields, "seed")).derive(name);
         let is_json = table.choice_or_declared(DATASET.fields, "format", &[("csv", false), ("jsonl", true)]);
         let section = table.section("columns");
         let read = |name: &str| {
@@ -169,7 +170,8 @@ impl ColumnKind {
                 Some(ColumnKind::Sequence { from, prefix: table.get("prefix") })
             }),
             ("integer", |table, seed| {
-                let (from, distribution) = (table.or_declared(COLUMN.fields, "from"), Distribution::from_plan(table));
+                let from = table.or_declared(COLUMN.fields, "from");
+                let distribution = Distribution::from_plan(table);
                 let distinct = keys::count_from_plan(table, COLUMN.fields, "distinct")?;
                 Some(ColumnKind::Integer { from, keys: Keys::new(seed, distinct, distribution) })
             }),

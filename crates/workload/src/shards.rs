@@ -139,7 +139,8 @@ mod tests {
     #[test]
     fn together_they_want_to_know_what_one_would() {
         let make = || -> Box<dyn Generator> { Box::new(Register::new(Seed(1), &Options::default())) };
-        let (mut whole, mut shards) = (make(), Shards::new(make(), [make()]));
+        let mut whole = make();
+        let mut shards = Shards::new(make(), [make()]);
         for index in 0..100 {
             let asked = shards.shards()[index as usize % 2].invocation(index, 0);
             assert_eq!(asked, whole.invocation(index, 0));

@@ -126,8 +126,14 @@ struct NormalizedText {
 /// Preprocesses all records, or the first `sample`, for the `csv` crate: drops blanks around quoted
 /// cells, reports an unclosed quote, and notes each record's line number for any line ending.
 fn normalize(text: &str, separator: u8, sample: Option<usize>) -> Result<NormalizedText, String> {
-    let (mut out, mut lines, mut quoted, mut column) = (Vec::new(), Vec::new(), BTreeSet::new(), 0);
-    let (mut line, mut quoted_since, mut cell_start, mut in_record) = (1, None, 0, false);
+    let mut out = Vec::new();
+    let mut lines = Vec::new();
+    let mut quoted = BTreeSet::new();
+    let mut column = 0;
+    let mut line = 1;
+    let mut quoted_since = None;
+    let mut cell_start = 0;
+    let mut in_record = false;
     let mut bytes = text.bytes().peekable();
     while let Some(byte) = bytes.next() {
         let ends_line = matches!(byte, b'\n' | b'\r');
@@ -136,7 +142,8 @@ fn normalize(text: &str, separator: u8, sample: Option<usize>) -> Result<Normali
                 break;
             }
             lines.push(line);
-            (in_record, column) = (true, 0);
+            in_record = true;
+            column = 0;
         }
         match (byte, quoted_since) {
             (b'"', Some(_)) if bytes.peek() == Some(&b'"') => out.extend(bytes.next()),
@@ -154,7 +161,9 @@ fn normalize(text: &str, separator: u8, sample: Option<usize>) -> Result<Normali
                 quoted_since = Some(line);
             }
             (_, None) if ends_line || byte == separator => {
-                (cell_start, in_record, column) = (out.len() + 1, !ends_line, column + 1);
+                cell_start = out.len() + 1;
+                in_record = !ends_line;
+                column += 1;
             }
             _ => {}
         }

@@ -129,7 +129,8 @@ impl Ycsb {
     /// Mix `d`. Each block of twenty operations has one insert, so the number of earlier inserts
     /// follows from the index.
     fn read_latest_or_insert(&mut self, index: u64, since_preload: u64) -> Request {
-        let (block, offset) = (since_preload / INSERT_ONE_IN, since_preload % INSERT_ONE_IN);
+        let block = since_preload / INSERT_ONE_IN;
+        let offset = since_preload % INSERT_ONE_IN;
         let insert = mix(self.seed ^ 1, block) % INSERT_ONE_IN;
         let next = u64::from(self.records) + block + u64::from(insert < offset);
         let next = u32::try_from(next).unwrap_or(u32::MAX);
@@ -261,7 +262,8 @@ mod tests {
     #[test]
     fn reads_of_the_latest_follow_the_inserts() {
         let mut workload = workload("mix = 'd'\nrecords = 100\ninsert = false");
-        let (mut read_latest_or_insert, mut ages) = (99, [0u32; 2]);
+        let mut read_latest_or_insert = 99;
+        let mut ages = [0u32; 2];
         for index in 0..20_000 {
             let request = workload.request(index);
             if request.function == Function::Write {

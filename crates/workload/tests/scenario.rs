@@ -291,7 +291,8 @@ fn a_plan_without_steps_says_what_is_missing() {
 /// requests. `respond` gives the answer to a request.
 fn walk(plan: &str, iterations: u64, respond: impl Fn(&str) -> Answer) -> String {
     let mut users = read(plan).unwrap_or_else(|wrong| panic!("{wrong}"));
-    let (mut lines, mut index) = (Vec::new(), 0);
+    let mut lines = Vec::new();
+    let mut index = 0;
     while index < iterations && lines.len() < 12 {
         let rest = users.prepare(index, 0, Time::ZERO).unwrap_or_else(|| {
             let invoked = users.invocation(index, 0);
@@ -382,7 +383,8 @@ fn what_is_made_of_a_secret_is_recorded_with_its_placeholder() {
         basic_auth = { user = "ann", password = "{customers.password}" }
         multipart = { pin = "{customers.email}", tag = ["a", "b"] }"#;
     let invoked = read(plan).unwrap_or_else(|wrong| panic!("{wrong}")).invocation(0, 0);
-    let (real, recorded) = (sent(&invoked), invoked.body.recorded().to_string());
+    let real = sent(&invoked);
+    let recorded = invoked.body.recorded().to_string();
     for secret in ["a%26b", "YW5uOmEmYg==", "ann@x.org"] {
         assert!(real.contains(secret) && !recorded.contains(secret), "{secret}: {real}\n{recorded}");
     }
@@ -580,7 +582,8 @@ fn a_failed_check_ends_the_iteration_only_if_the_plan_says_so() {
     for (setting, goes_on) in [("", true), ("on_failed_check = 'end'", false)] {
         let steps = "step = [{ request = 'GET /a', check.text = 'a' }, { request = 'GET /b' }]";
         let mut users = read(&format!("[[workload.scenario]]\nname = 'a'\n{setting}\n{steps}")).unwrap();
-        let (first, mut failed) = (users.invocation(0, 0), answer("{}"));
+        let first = users.invocation(0, 0);
+        let mut failed = answer("{}");
         failed.completion.error = ErrorKind::Unexpected;
         users.on_complete(0, &first, &mut failed.clone(), None);
         assert_eq!(users.think_time(0).then.is_some(), goes_on);

@@ -132,12 +132,14 @@ impl Actor for Client {
         match input {
             Input::Invoke { token, request, .. } => {
                 self.0.insert(token);
-                let (function, key) = (request.function as u64, request.key.into());
+                let function = request.function as u64;
+                let key = request.key.into();
                 let fields = [REQUEST, token.0.into(), function, key, request.argument, request.expected];
                 ctx.out.send(Address::Node(NodeId(0)), Message(fields));
             }
             Input::Message { message: Message([REPLY, id, refused, current, ..]), .. } => {
-                let (token, refusal) = (Token(id as u32), Completion::fail(ErrorKind::Precondition));
+                let token = Token(id as u32);
+                let refusal = Completion::fail(ErrorKind::Precondition);
                 if self.0.remove(&token) {
                     ctx.out.complete(token, if refused == 1 { refusal } else { Completion::ok(current) });
                 }

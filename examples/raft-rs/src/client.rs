@@ -83,7 +83,8 @@ impl Client {
     fn send_attempt(&mut self, ctx: &mut Context<'_, Message>, token: Token) {
         let Some(pending) = self.pending.get_mut(&token) else { return };
         pending.id = ctx.rng.next_u64();
-        let (id, here) = (pending.id, pending.only_here());
+        let id = pending.id;
+let here = pending.only_here();
         let message = match pending.kind {
             OperationKind::Request(request) => Message::Ask { id, here, access: Kv::access(&request) },
             OperationKind::Action(action) => Message::Administer { id, action },
@@ -106,10 +107,7 @@ impl Client {
         let contacted = self.pending.iter().filter(|(_, pending)| pending.node == peer);
         let contacted: Vec<(Token, bool)> = contacted.map(|(token, pending)| (*token, pending.is_mutation())).collect();
         for (token, is_mutation) in contacted {
-            match is_mutation && !unsent {
-                true => self.end(ctx, token, Completion::info(ErrorKind::Disconnected)),
-                false => self.retry_elsewhere(ctx, token, None),
-            }
+            if is_mutation && !unsent { self.end(ctx, token, Completion::info(ErrorKind::Disconnected)) } else { self.retry_elsewhere(ctx, token, None) }
         }
     }
 
@@ -117,7 +115,8 @@ impl Client {
     /// must end.
     fn retry_elsewhere(&mut self, ctx: &mut Context<'_, Message>, token: Token, hint: Option<NodeId>) {
         let Some(pending) = self.pending.get(&token) else { return };
-        let (contacted, waited) = (pending.node, ctx.now.monotonic.since(pending.invoked));
+        let contacted = pending.node;
+let waited = ctx.now.monotonic.since(pending.invoked);
         if pending.only_here() || waited > TIMEOUT {
             return self.end(ctx, token, Completion::fail(ErrorKind::NoLeader));
         }

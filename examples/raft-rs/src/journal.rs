@@ -127,12 +127,11 @@ impl Journal {
     /// Adopts a snapshot and drops the entries that it covers, or the whole log if the log does not
     /// contain the snapshot's last entry.
     fn adopt_snapshot(&mut self, snapshot: Snapshot) {
-        let (index, term) = (snapshot.get_metadata().index, snapshot.get_metadata().term);
-        match self.entry(index).is_some_and(|entry| entry.term == term) {
-            true => drop(self.entries.drain(..(index - self.base.0) as usize)),
-            false => self.entries.clear(),
-        }
-        (self.base, self.snapshot) = ((index, term), snapshot);
+        let index = snapshot.get_metadata().index;
+let term = snapshot.get_metadata().term;
+        if self.entry(index).is_some_and(|entry| entry.term == term) { drop(self.entries.drain(..(index - self.base.0) as usize)) } else { self.entries.clear() }
+        self.base = (index, term);
+self.snapshot = snapshot;
     }
 
     // Writing.
@@ -187,7 +186,8 @@ impl Journal {
     /// Appends the snapshot, the hard state and all later entries. Earlier records are discarded
     /// once these are durable.
     fn write_checkpoint<M>(&mut self, out: &mut Out<M>) {
-        let (start, index) = (self.records, self.snapshot_index());
+        let start = self.records;
+let index = self.snapshot_index();
         self.write(out, record(SNAPSHOT, &self.snapshot));
         self.write(out, record(STATE, &self.state));
         for offset in 0..self.entries.len() {

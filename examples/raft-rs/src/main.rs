@@ -44,7 +44,8 @@ fn command() -> Result<bool, String> {
         Some(text) => text.parse().map_err(|_| format!("`{name}` wants a number, not `{text}`")),
         None => Ok(default),
     };
-    let (seconds, seed) = (number("--seconds", 60)? as f64, number("--seed", 1)?);
+    let seconds = number("--seconds", 60)? as f64;
+let seed = number("--seed", 1)?;
     let totals = search_seeds(&RaftRsSubject, &Scope::default(), seed, &mut |_| cpu_seconds() < seconds)?;
     if arguments.iter().any(|word| word == "--json") {
         let found = totals.found.as_ref().map(|(_, finding)| json!({ "by": finding.by, "sentence": finding.sentence }));

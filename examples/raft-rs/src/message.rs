@@ -80,17 +80,21 @@ impl proto::Message for Message {
                 Message::Raft(Box::new(message.map_err(|error| malformed(&error.to_string()))?))
             }
             1 => {
-                let (id, here, query) = (reader.number()?, reader.number()? == 1, reader.number()? == 1);
+                let id = reader.number()?;
+let here = reader.number()? == 1;
+let query = reader.number()? == 1;
                 let access = if query { Access::Query(reader.rest()) } else { Access::Command(reader.rest()) };
                 Message::Ask { id, here, access }
             }
             2 => {
-                let (id, text) = (reader.number()?, reader.rest());
+                let id = reader.number()?;
+let text = reader.rest();
                 let text = std::str::from_utf8(&text).map_err(|_| malformed("no text"))?;
                 Message::Administer { id, action: text.parse().map_err(DecodeError)? }
             }
             _ => {
-                let (id, kind) = (reader.number()?, reader.number()?);
+                let id = reader.number()?;
+let kind = reader.number()?;
                 let answer = match kind {
                     0 => Answer::Done(reader.rest()),
                     1 => Answer::Elsewhere(None),

@@ -22,12 +22,10 @@ impl Oracle<Server> for PersistedIsDurable {
     }
 
     fn after_step(&mut self, _at: Time, node: NodeId, server: &Server) -> Result<(), String> {
-        let (believed, durable) = (server.node.raft.raft_log.persisted, server.node.store().durable());
-        match believed <= durable {
-            true => Ok(()),
-            false => {
+        let believed = server.node.raft.raft_log.persisted;
+let durable = server.node.store().durable();
+        if believed <= durable { Ok(()) } else {
                 Err(format!("{node} takes entry {believed} to be durable, and its disk has entries up to {durable}"))
             }
-        }
     }
 }

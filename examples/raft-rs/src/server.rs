@@ -118,7 +118,8 @@ impl Actor for Server {
 
     /// The abstract state for coverage guidance. It must be small and contain no counters.
     fn features(&self) -> u64 {
-        let (raft, log) = (&self.node.raft, &self.node.raft.raft_log);
+        let raft = &self.node.raft;
+let log = &self.node.raft.raft_log;
         let flags = [
             raft.leader_id != 0,
             raft.lead_transferee.is_some(),
@@ -242,7 +243,8 @@ impl Server {
     }
 
     fn on_request(&mut self, ctx: Ctx<'_, '_>, from: Address, id: u64, access: Access) {
-        let (raft, leader) = (&self.node.raft, self.leader());
+        let raft = &self.node.raft;
+let leader = self.leader();
         match access {
             // Any server serves reads if it knows a leader to get a read index from.
             Access::Query(query) if leader.is_some() => {
@@ -266,7 +268,8 @@ impl Server {
     }
 
     fn on_administer(&mut self, ctx: Ctx<'_, '_>, from: Address, id: u64, action: AdminAction) {
-        let (leader, leads) = (self.leader(), self.node.raft.state == StateRole::Leader);
+        let leader = self.leader();
+let leads = self.node.raft.state == StateRole::Leader;
         let answer = match action {
             AdminAction::Compact => {
                 self.take_snapshot(ctx);

@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use crate::hashing::{Member, Placement, Rendezvous};
 use base::{Rng, Seed, Time};
-use hashing::{Member, Placement, Rendezvous};
 
 use crate::{Health, Rule};
 
@@ -64,7 +64,7 @@ impl Balancer {
             rule,
             servers: vec![ServerStats::default(); servers],
             rng: seed.rng(),
-            owners: Rendezvous::new(hashing::Settings::default(), &members),
+            owners: Rendezvous::new(crate::hashing::Settings::default(), &members),
             turn: 0,
             dns_cache: HashMap::new(),
         }

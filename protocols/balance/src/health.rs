@@ -33,7 +33,8 @@ impl Health {
     /// Records the outcome of a request.
     pub fn record_outcome(&mut self, now: Time, succeeded: bool) {
         if succeeded {
-            (self.failures, self.ejections) = (0, 0);
+            self.failures = 0;
+            self.ejections = 0;
             return;
         }
         self.failures += 1;

@@ -49,10 +49,13 @@
 //!   6(1), 1998: rendezvous hashing, for affinity.
 //! - The outlier detection and the panic threshold of Envoy; the moving average with penalties for
 //!   open requests of Finagle.
+//!
+//! [`hashing`] has consistent hashing and its relatives.
 
 #![forbid(unsafe_code)]
 
 mod balancer;
+pub mod hashing;
 mod health;
 mod queues;
 mod rule;

@@ -63,7 +63,9 @@ fn busy_on_arrival(servers: usize, load: f64) -> f64 {
 fn two_choices(load: f64, time: f64) -> f64 {
     let p_at_least = |ahead: i32| load.powf(2.0 * (2f64.powi(ahead) - 1.0));
     // With k requests ahead, the latency is the sum of k + 1 service times.
-    let (mut term, mut cumulative, mut tail) = ((-time).exp(), 0.0, 0.0);
+    let mut term = (-time).exp();
+    let mut cumulative = 0.0;
+    let mut tail = 0.0;
     for ahead in 0..12 {
         cumulative += term;
         tail += (p_at_least(ahead) - p_at_least(ahead + 1)) * cumulative;
@@ -74,7 +76,8 @@ fn two_choices(load: f64, time: f64) -> f64 {
 
 /// Finds the time at which `tail` equals `1 - quantile`, by bisection.
 fn solve(tail: impl Fn(f64) -> f64, quantile: f64) -> f64 {
-    let (mut low, mut high) = (0.0, 1e6);
+    let mut low = 0.0;
+    let mut high = 1e6;
     for _ in 0..100 {
         let middle = (low + high) / 2.0;
         if tail(middle) > 1.0 - quantile { low = middle } else { high = middle }

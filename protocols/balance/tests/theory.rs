@@ -10,10 +10,8 @@ fn simulated_queues_are_as_long_as_theory_says() {
     for (rule, servers) in [(Rule::Random, 10), (Rule::RoundRobin, 10), (Rule::TwoChoices, 100)] {
         let waited = Queues { requests: 500_000, ..Queues::equal(servers, LOAD) }.run(rule);
         for part in [0.5, 0.9, 0.99] {
-            let (found, expected) = (
-                1000.0 * waited.percentile(part).as_secs_f64(),
-                theory::percentile(rule, servers, LOAD, part).unwrap(),
-            );
+            let found = 1000.0 * waited.percentile(part).as_secs_f64();
+            let expected = theory::percentile(rule, servers, LOAD, part).unwrap();
             assert!((found / expected - 1.0).abs() < 0.08, "{}, {part}: {found:.2} and not {expected:.2}", rule.name());
         }
     }
@@ -43,6 +41,7 @@ fn the_moving_average_spares_a_slow_server() {
 #[test]
 fn the_same_seed_gives_the_same_queues() {
     let queues = Queues { requests: 1000, ..Queues::equal(4, 0.9) };
-    let (one, other) = (queues.run(Rule::Fastest), queues.run(Rule::Fastest));
+    let one = queues.run(Rule::Fastest);
+    let other = queues.run(Rule::Fastest);
     assert_eq!((one.times, one.course), (other.times, other.course));
 }

@@ -96,7 +96,10 @@ impl CoordinatorTxn {
     }
 
     fn enter_phase(&mut self, phase: CoordinatorPhase, now: Time) {
-        (self.phase, self.since, self.responded, self.tries) = (phase, now, NodeSet::EMPTY, 0);
+        self.phase = phase;
+        self.since = now;
+        self.responded = NodeSet::EMPTY;
+        self.tries = 0;
     }
 }
 
@@ -121,7 +124,9 @@ impl Server {
         let age = Age { stamp: self.clock, node: self.me, count: self.sequence };
         let participants = steps_by_node.keys().copied().collect();
         let mut txn = CoordinatorTxn::restored(participants, 0, CoordinatorPhase::Voting, self.now);
-        (txn.waiter, txn.age, txn.steps_by_node) = (Some((client, id)), age, Arc::new(steps_by_node));
+        txn.waiter = Some((client, id));
+        txn.age = age;
+        txn.steps_by_node = Arc::new(steps_by_node);
         txn.writes = steps.iter().any(|(_, step)| step.act.writes());
         self.begin(ctx, txn);
     }
@@ -168,15 +173,17 @@ impl Server {
                 }
                 CoordinatorPhase::PreCommitting => self.send_durably(ctx, node, Message::PreCommit { id, at }),
                 CoordinatorPhase::Proposing => {
-                    let (ballot, decision) = (Ballot::default(), Decision::Commit(at));
+                    let ballot = Ballot::default();
+                    let decision = Decision::Commit(at);
                     self.send_durably(ctx, node, Message::Accept { id, ballot, decision, oldest });
                 }
                 CoordinatorPhase::InDoubt => self.send_immediately(ctx, node, Message::Inquire { id }),
                 CoordinatorPhase::Committing => {
                     let message = Message::Decided { id, decision: Decision::Commit(at) };
-                    match self.has(PlantedBug::DecisionNotDurable) {
-                        true => self.send_immediately(ctx, node, message),
-                        false => self.send_durably(ctx, node, message),
+                    if self.has(PlantedBug::DecisionNotDurable) {
+                        self.send_immediately(ctx, node, message)
+                    } else {
+                        self.send_durably(ctx, node, message)
                     }
                 }
             }
@@ -228,16 +235,19 @@ impl Server {
     pub(crate) fn commit(&mut self, ctx: Ctx, id: TxnId) {
         let Some(txn) = self.coordinating.get_mut(&id) else { return };
         self.rounds.remove(&id);
-        let (waiter, reads) = (txn.waiter.take(), std::mem::take(&mut txn.reads));
-        let (decision, participants) = (Decision::Commit(txn.at), txn.participants);
+        let waiter = txn.waiter.take();
+        let reads = std::mem::take(&mut txn.reads);
+        let decision = Decision::Commit(txn.at);
+        let participants = txn.participants;
         self.emit_when_durable(ctx, Event::Decided { id, decision, participants });
         self.enter_phase(ctx, id, CoordinatorPhase::Committing);
         if let Some((client, request)) = waiter {
             self.counters.committed += 1;
             let reply = Message::Reply { id: request, answer: Answer::Done(reads.into()) };
-            match self.has(PlantedBug::DecisionNotDurable) {
-                true => ctx.out.send_now(Address::Client(client), reply),
-                false => ctx.out.send(Address::Client(client), reply),
+            if self.has(PlantedBug::DecisionNotDurable) {
+                ctx.out.send_now(Address::Client(client), reply)
+            } else {
+                ctx.out.send(Address::Client(client), reply)
             }
         }
     }
@@ -299,7 +309,8 @@ impl Server {
             return self.abort(ctx, id, Answer::Unavailable);
         }
         txn.enter_phase(CoordinatorPhase::Voting, self.now);
-        (txn.at, txn.reads) = (0, Vec::new());
+        txn.at = 0;
+        txn.reads = Vec::new();
         self.begin(ctx, txn);
     }
 
@@ -362,7 +373,9 @@ impl Server {
 
     /// Resends unanswered messages, and times out overdue transactions.
     pub(crate) fn tick_coordinator(&mut self, ctx: Ctx) {
-        let (now, timeout, silence) = (self.now, self.settings.patience, self.settings.silence);
+        let now = self.now;
+        let timeout = self.settings.patience;
+        let silence = self.settings.silence;
         let reachability = self.reachability.clone();
         let has_silent_participant = |txn: &CoordinatorTxn| {
             let missing = txn.participants.without(txn.responded);

@@ -91,7 +91,8 @@ impl Server {
     /// Writes the whole state to one blob. The log is discarded once that is durable.
     pub(crate) fn write_checkpoint(&mut self, ctx: Ctx) {
         ctx.out.mark(Mark::Compacted);
-        let (mut bytes, mut buffer) = (Vec::new(), Vec::new());
+        let mut bytes = Vec::new();
+        let mut buffer = Vec::new();
         put(&mut bytes, &[self.journal.number]);
         self.for_all_records(&mut |record| {
             buffer.clear();
@@ -208,7 +209,10 @@ impl Server {
         if self.has(PlantedBug::ReadsInDoubt) {
             part.keys = part.keys.iter().map(|(key, _)| (key.clone(), false)).collect();
         }
-        (part.effect, part.at, part.stage, part.recovered) = (effect, at, ParticipantPhase::Prepared, true);
+        part.effect = effect;
+        part.at = at;
+        part.stage = ParticipantPhase::Prepared;
+        part.recovered = true;
         self.locks.claim(rank, &part.keys);
         self.locks.take(rank, &part.keys);
         self.parts.insert(id, part);

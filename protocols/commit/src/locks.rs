@@ -122,7 +122,9 @@ mod tests {
     #[test]
     fn readers_share_and_the_oldest_goes_first() {
         let mut locks = LockTable::default();
-        let (read, write, both) = (keys(&[(1, false)]), keys(&[(1, true)]), keys(&[(1, true), (2, true)]));
+        let read = keys(&[(1, false)]);
+        let write = keys(&[(1, true)]);
+        let both = keys(&[(1, true), (2, true)]);
         locks.claim(rank(4), &read);
         assert!(locks.take(rank(4), &read));
         for (stamp, keys) in [(5, &read), (6, &read), (7, &write), (3, &both)] {

@@ -56,8 +56,10 @@ impl ParticipantPhase {
 
 impl ParticipantTxn {
     pub(crate) fn new(id: TxnId, work: Work, now: Time) -> (Rank, ParticipantTxn) {
-        let (rank, keys) = ((work.age, id), keys_of(&work.steps));
-        let (stage, effect) = (ParticipantPhase::Waiting, TxnEffect::default());
+        let rank = (work.age, id);
+        let keys = keys_of(&work.steps);
+        let stage = ParticipantPhase::Waiting;
+        let effect = TxnEffect::default();
         (rank, ParticipantTxn { work, keys, stage, effect, at: 0, last_contact: now, recovered: false })
     }
 }
@@ -119,8 +121,13 @@ impl Server {
         let Some(part) = self.parts.get_mut(&id) else { return };
         let Ok(effect) = self.store.run(&part.work.steps) else { return self.vote_no(ctx, id, true) };
         self.clock = self.clock.saturating_add(1);
-        let (at, reads_only, is_sole) = (self.clock, effect.writes.is_empty(), part.work.is_alone());
-        (part.effect, part.at, part.stage, part.last_contact) = (effect, at, ParticipantPhase::Prepared, self.now);
+        let at = self.clock;
+        let reads_only = effect.writes.is_empty();
+        let is_sole = part.work.is_alone();
+        part.effect = effect;
+        part.at = at;
+        part.stage = ParticipantPhase::Prepared;
+        part.last_contact = self.now;
         if !(is_sole && reads_only) {
             let record = Record::Prepared { id, work: part.work.clone(), at };
             self.append(ctx, &record);
@@ -142,7 +149,8 @@ impl Server {
 
     fn vote(&mut self, ctx: Ctx, id: TxnId) {
         if let Some(part) = self.parts.get(&id) {
-            let (at, reads) = (part.at, part.effect.reads.clone().into());
+            let at = part.at;
+            let reads = part.effect.reads.clone().into();
             self.send_durably(ctx, id.node, Message::Yes { id, at, reads });
         }
     }
@@ -199,7 +207,8 @@ impl Server {
     /// been silent for too long.
     pub(crate) fn tick_participant(&mut self, ctx: Ctx) {
         self.tick_terminations(ctx);
-        let (repeat, silence) = (self.settings.repeat, self.settings.silence);
+        let repeat = self.settings.repeat;
+        let silence = self.settings.silence;
         let parts = self.parts.iter().map(|(id, part)| (*id, part.stage, self.now.since(part.last_contact)));
         let overdue: Vec<_> = parts.filter(|(_, _, idle)| *idle >= repeat).collect();
         for (id, stage, idle) in overdue {
@@ -296,7 +305,8 @@ mod tests {
     const COORDINATOR: NodeId = NodeId(2);
 
     fn deliver(server: &mut Server, disk: &mut RecoveredState, message: Message) -> Vec<Message> {
-        let (mut rng, mut out) = (Rng::new(Seed(1)), Out::new());
+        let mut rng = Rng::new(Seed(1));
+        let mut out = Out::new();
         for input in [Input::Message { from: Address::Node(COORDINATOR), message }, Input::BatchEnd] {
             server.step(&mut Context { now: Now::default(), rng: &mut rng, out: &mut out }, input);
         }
@@ -312,7 +322,8 @@ mod tests {
     }
 
     fn boot(disk: &RecoveredState) -> Server {
-        let (mut rng, mut out) = (Rng::new(Seed(1)), Out::new());
+        let mut rng = Rng::new(Seed(1));
+        let mut out = Out::new();
         let mut ctx = Context { now: Now::default(), rng: &mut rng, out: &mut out };
         Server::boot(NodeId(0), Settings::new(3), disk.clone(), &mut ctx)
     }

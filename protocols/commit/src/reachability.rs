@@ -47,7 +47,8 @@ mod tests {
     #[test]
     fn a_silent_server_is_retried_periodically() {
         let ms = |millis| Time::ZERO + Duration::from_millis(millis);
-        let (mut reachability, node) = (Reachability::default(), NodeId(1));
+        let mut reachability = Reachability::default();
+        let node = NodeId(1);
         let limits = (Duration::from_millis(100), Duration::from_millis(20));
         reachability.on_request_sent(node, ms(1_000));
         reachability.on_request_sent(node, ms(1_090));

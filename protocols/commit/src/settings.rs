@@ -75,7 +75,8 @@ impl Settings {
         match bug {
             Some(PlantedBug::AbortOfOtherKey) => settings.coordinators = settings.coordinators.max(3),
             Some(PlantedBug::SilenceIsDeath) => {
-                (settings.protocol, settings.coordinators) = (Commitment::ThreePhase, 1);
+                settings.protocol = Commitment::ThreePhase;
+                settings.coordinators = 1;
             }
             _ => {}
         }

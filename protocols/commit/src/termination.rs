@@ -109,7 +109,8 @@ impl Server {
             return;
         };
         if part.stage == ParticipantPhase::Prepared {
-            (part.stage, part.last_contact) = (ParticipantPhase::PreCommitted(at), self.now);
+            part.stage = ParticipantPhase::PreCommitted(at);
+            part.last_contact = self.now;
             self.append(ctx, &Record::PreCommitted { id, at });
         }
         self.send_durably(ctx, from, Message::PreCommitted { id });

@@ -38,7 +38,8 @@ impl Server {
         if view.is_some_and(|view| view != self.view.digest()) {
             self.send_membership(ctx, from, Message::Members { all: self.view.all().into(), asks: true });
         }
-        let (mut branches, mut wanted) = (Vec::new(), Vec::new());
+        let mut branches = Vec::new();
+        let mut wanted = Vec::new();
         for (branch, _) in theirs.iter().filter(|(branch, digest)| self.store.digest(*branch) != *digest) {
             match children(*branch) {
                 Some(children) => branches.extend(children.map(|branch| (branch, self.store.digest(branch)))),

@@ -120,7 +120,8 @@ impl Server {
     pub(crate) fn probe_indirectly(&mut self, ctx: Ctx) {
         let is_due = |probe: &Probe| !probe.is_answered && probe.indirect.is_none();
         let Some(probe) = self.detector.probe.filter(is_due) else { return };
-        let (me, Probe { node, number, .. }) = (self.me, probe);
+        let me = self.me;
+        let Probe { node, number, .. } = probe;
         let can_help = |other: NodeId| other != me && other != node && self.view.get(other).is_member();
         let relays = if self.has(PlantedBug::NobodyElseAsked) { 0 } else { self.settings.relays };
         let helpers = pick(ctx.rng, self.settings.nodes, relays, can_help);
@@ -172,7 +173,8 @@ impl Server {
         if node.index() >= self.settings.nodes || node == self.me {
             return;
         }
-        let (number, due) = (self.detector.next_number(), ctx.now.monotonic + self.nack_after());
+        let number = self.detector.next_number();
+        let due = ctx.now.monotonic + self.nack_after();
         if self.detector.relayed.is_empty() {
             ctx.out.set_timer(NACK, self.nack_after());
         }
@@ -222,7 +224,9 @@ impl Server {
     fn on_failure(&mut self, ctx: Ctx, probe: Probe) {
         let (asked, others) = probe.indirect.map_or((0, 0), |(_, asked, others)| (asked, others));
         self.adjust_health(ctx, 1 + i32::from(probe.nacks < asked));
-        let (me, node, standing) = (self.me, probe.node, self.view.get(probe.node));
+        let me = self.me;
+        let node = probe.node;
+        let standing = self.view.get(probe.node);
         self.events.push(Event::Accused { node, asked, others });
         let standing = standing.with_condition(Condition::Suspect);
         self.apply_update(ctx, MemberUpdate { node, standing, accusers: vec![me] });

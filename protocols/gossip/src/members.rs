@@ -116,7 +116,8 @@ impl Server {
     pub(crate) fn notify_suspect(&mut self, ctx: Ctx, node: NodeId) {
         let notifies = !self.has(PlantedBug::SuspectNotTold);
         if let Some(suspicion) = self.suspects.get_mut(&node) {
-            (suspicion.is_own, suspicion.is_notified) = (true, suspicion.is_notified || notifies);
+            suspicion.is_own = true;
+            suspicion.is_notified = suspicion.is_notified || notifies;
         }
         if !notifies {
             return;

@@ -68,7 +68,8 @@ fn precedence(event: &Event) -> Result<(), String> {
 fn join(event: &Event) -> Result<(), String> {
     match event {
         Event::Merged { id, by, before, said, after } if after != before.max(said) => {
-            let (object, key) = (id.object, id.key);
+            let object = id.object;
+            let key = id.key;
             Err(format!("{object:?} {key}: {} and {} of {by} merge to {}", before.rank, said.rank, after.rank))
         }
         _ => Ok(()),
@@ -91,9 +92,10 @@ impl Oracle<Server> for OwnIncarnation {
         for event in server.events() {
             let Event::Changed { node, after, .. } = event else { continue };
             let (own, seen) = &mut self.0[node.index()];
-            match *node == me {
-                true => *own = after.incarnation(),
-                false => *seen = after.incarnation().max(*seen),
+            if *node == me {
+                *own = after.incarnation()
+            } else {
+                *seen = after.incarnation().max(*seen)
             }
             if seen > own {
                 return Err(format!("{node} lives in incarnation {own}, and others have heard of {seen}"));
@@ -127,9 +129,10 @@ impl Oracle<Server> for Agreement {
     }
 
     fn after_step(&mut self, _at: Time, node: NodeId, server: &Server) -> Result<(), String> {
-        match server.own_status().is(Condition::Alive) {
-            true => Ok(()),
-            false => Err(format!("{node} is up and does not refute being {}", server.own_status())),
+        if server.own_status().is(Condition::Alive) {
+            Ok(())
+        } else {
+            Err(format!("{node} is up and does not refute being {}", server.own_status()))
         }
     }
 

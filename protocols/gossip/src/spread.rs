@@ -41,7 +41,8 @@ impl Server {
 
     /// Responds to a pull.
     pub(crate) fn push_updates(&mut self, ctx: Ctx, to: NodeId) {
-        let (news, items) = (self.updates_for(to), self.new_items());
+        let news = self.updates_for(to);
+        let items = self.new_items();
         if !news.is_empty() || !items.is_empty() {
             ctx.out.send(Address::Node(to), Message::Rumours { news, items, asks: false });
         }

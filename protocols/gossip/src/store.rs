@@ -142,7 +142,8 @@ mod tests {
 
     #[test]
     fn digests_differ_exactly_where_items_do() {
-        let (mut one, mut other) = (Store::default(), Store::default());
+        let mut one = Store::default();
+        let mut other = Store::default();
         let value = |rank| ItemValue { rank, content: 0 };
         (0..100).for_each(|part| one.set(element(part), value(1)));
         (0..100).rev().for_each(|part| other.set(element(part), value(1)));

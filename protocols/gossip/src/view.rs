@@ -60,7 +60,8 @@ mod tests {
     #[test]
     fn equal_views_have_equal_digests_whatever_led_there() {
         let alive = MemberStatus::new(1, Condition::Alive);
-        let (mut joined, mut grown) = (View::new(3, alive), View::new(3, MemberStatus::UNKNOWN));
+        let mut joined = View::new(3, alive);
+        let mut grown = View::new(3, MemberStatus::UNKNOWN);
         NodeId::all(3).for_each(|node| grown.set(node, alive));
         assert_eq!((joined.digest(), joined.members()), (grown.digest(), 3));
         joined.set(NodeId(1), alive.with_condition(Condition::Dead));

@@ -122,7 +122,8 @@ impl Client {
     /// Handles a process's operation. The invocation identifies the process, by its name or by its
     /// fencing token.
     fn on_invocation(&mut self, ctx: Ctx, token: Token, invocation: &Invocation) {
-        let (key, value) = (invocation.request.key, invocation.value());
+        let key = invocation.request.key;
+        let value = invocation.value();
         let sequencer = |value: &Datum| value.integer().and_then(|token| u64::try_from(token).ok());
         let (name, lock_action) = match invocation.request.function {
             Function::Acquire => {

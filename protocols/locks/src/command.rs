@@ -279,7 +279,8 @@ mod tests {
 
     #[test]
     fn encodings_round_trip_and_truncated_ones_are_rejected() {
-        let (path, ms) = ("/locks/7".to_string(), Duration::from_millis(5));
+        let path = "/locks/7".to_string();
+        let ms = Duration::from_millis(5);
         let write = |condition, ephemeral| {
             let content = Bytes::from_static(b"12345678...");
             Command::Write { path: "/a/b".into(), content, condition, ephemeral }

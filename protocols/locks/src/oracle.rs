@@ -68,7 +68,8 @@ impl Oracle<Server> for SessionOracle {
             let index = self.applied + 1;
             let Some(entry) = server.log().entry(index) else {
                 // The server installed a snapshot. The earlier promises still hold.
-                (self.machine, self.applied) = (server.state().clone(), server.applied());
+                self.machine = server.state().clone();
+                self.applied = server.applied();
                 break;
             };
             self.applied = index;
@@ -97,7 +98,8 @@ impl Oracle<Server> for SessionOracle {
 impl SessionOracle {
     /// Records the time of the entries that a leader appended in this step.
     fn record_proposals(&mut self, at: Time, node: NodeId, server: &Server) {
-        let (log, seen) = (server.log(), &mut self.seen[node.index()]);
+        let log = server.log();
+        let seen = &mut self.seen[node.index()];
         if !server.is_leader() || *seen == (server.term(), log.last_index()) {
             return;
         }

@@ -88,7 +88,8 @@ pub(crate) const OWN_PARAMETERS: &[Field] = &[
 /// The service's settings, followed by Raft's except for `bug`.
 const PARAMETERS: &[Field] = &{
     let mut all = [OWN_PARAMETERS[0]; OWN_PARAMETERS.len() + RAFT_PARAMETERS.len() - 1];
-    let (mut i, mut to) = (0, 0);
+    let mut i = 0;
+    let mut to = 0;
     while i < OWN_PARAMETERS.len() + RAFT_PARAMETERS.len() {
         let field =
             if i < OWN_PARAMETERS.len() { OWN_PARAMETERS[i] } else { RAFT_PARAMETERS[i - OWN_PARAMETERS.len()] };

@@ -232,7 +232,8 @@ impl LockService {
             }
             if self.locks.get(path).is_none() {
                 let (holders, waiters) = Default::default();
-                let (generation, free_from) = (0, Time::ZERO);
+                let generation = 0;
+                let free_from = Time::ZERO;
                 let lock = Lock { generation, mode, holders, waiters, free_from, delay };
                 self.locks.insert(path.into(), lock);
             }
@@ -265,7 +266,8 @@ impl LockService {
     /// Grants the lock to the next waiters, as far as possible. `requester` gets a reply, and needs
     /// no event.
     fn grant(&mut self, path: &str, requester: Option<u64>) {
-        let (time, key) = (self.time, path.to_string());
+        let time = self.time;
+        let key = path.to_string();
         loop {
             let generation = self.generations + 1;
             let next = self.locks.change(&key, |lock| {

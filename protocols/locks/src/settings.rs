@@ -58,7 +58,8 @@ impl Settings {
     /// # Errors
     /// A message that starts with the setting's name.
     pub fn parse(parameters: &Parameters, nodes: usize) -> Result<Self, String> {
-        let (mut settings, mut rest) = (Settings::new(nodes), Parameters::new());
+        let mut settings = Settings::new(nodes);
+        let mut rest = Parameters::new();
         for (name, text) in parameters {
             if !settings.set(name, text).map_err(|error| format!("`{name}`: {error}"))? {
                 rest.insert(name.clone(), text.clone());

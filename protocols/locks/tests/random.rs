@@ -29,7 +29,8 @@ impl Processes {
 
 impl OperationGenerator for Processes {
     fn next(&mut self, index: u64, client: u32) -> Invocation {
-        let (name, mut rng) = (self.name(client), Rng::new(Seed(self.seed).nth(index)));
+        let name = self.name(client);
+        let mut rng = Rng::new(Seed(self.seed).nth(index));
         let ask = |function, key, value: Datum| Invocation::new("guarded-file", function, key, value);
         match self.held.get_mut(&client) {
             Some((lock, _, _, 0)) => ask(Function::Release, *lock, name),
@@ -66,10 +67,13 @@ impl OperationGenerator for Processes {
 fn settings(seed: u64, bug: Option<PlantedBug>) -> Settings {
     let mut raft = raft::Settings { election_timeout: ms(100)..=ms(200), ..raft::Settings::new(3) };
     if seed.is_multiple_of(2) {
-        (raft.snapshot_entries, raft.snapshot_keep) = (20, 5);
+        raft.snapshot_entries = 20;
+        raft.snapshot_keep = 5;
     }
     let (lease, stall, stalls) = if seed.is_multiple_of(3) { (ms(400), ms(50), 0.0) } else { (ms(100), ms(250), 0.05) };
-    let (grace, lock_delay, wait) = (ms(300), ms(50 * (seed % 3)), ms(150));
+    let grace = ms(300);
+    let lock_delay = ms(50 * (seed % 3));
+    let wait = ms(150);
     Settings { raft, lease, grace, lock_delay, wait, stalls, stall, bug, ..Settings::new(3) }
 }
 
@@ -94,7 +98,8 @@ fn trial(seed: u64, bug: Option<PlantedBug>, faults: FaultMix) -> (Option<Failur
 #[test]
 #[ignore = "slow: cargo xtask test"]
 fn holders_keep_what_they_are_promised_under_faults() {
-    let (mut total, mut marks) = (BTreeMap::new(), 0);
+    let mut total = BTreeMap::new();
+    let mut marks = 0;
     for seed in 0..100 * testkit::seed_factor() {
         let (failure, outcomes, taken) = trial(seed, None, FaultMix::rough());
         if let Some(failure) = failure {

@@ -25,7 +25,8 @@ impl<'a> AttemptEvent<'a> {
     /// Reads a line back; `None` if it is about something else.
     pub fn parse(line: &'a str) -> Option<AttemptEvent<'a>> {
         let mut fields = line.strip_prefix("attempt ")?.splitn(5, " | ");
-        let (attempt, job) = (fields.next()?, fields.next()?.strip_prefix("job ")?);
+        let attempt = fields.next()?;
+        let job = fields.next()?.strip_prefix("job ")?;
         Some(AttemptEvent { attempt, job, task: fields.next()?, node: fields.next()?, what: fields.next()? })
     }
 }

@@ -128,7 +128,8 @@ impl Ledger {
     pub fn checkpoint(&mut self, out: &mut Out<Message>, interval: usize) {
         if self.next_index - self.checkpoint_index >= interval as u64 {
             let first_needed = self.jobs.first().map_or(self.next_index, |job| job.since);
-            let (folders, replies) = (Vec::from_iter(self.folders.clone()), Vec::from_iter(self.replies.clone()));
+            let folders = Vec::from_iter(self.folders.clone());
+            let replies = Vec::from_iter(self.replies.clone());
             self.record(out, Record::Checkpoint { folders, replies });
             self.discard = Some((out.barrier(), first_needed));
         }
@@ -165,7 +166,8 @@ impl Ledger {
                 self.replies.insert(id, reply);
             }
             Record::Checkpoint { folders, replies } => {
-                (self.folders, self.replies) = (BTreeMap::from_iter(folders), BTreeMap::from_iter(replies));
+                self.folders = BTreeMap::from_iter(folders);
+                self.replies = BTreeMap::from_iter(replies);
                 self.checkpoint_index = self.next_index;
             }
         }

@@ -62,7 +62,9 @@ impl Scheduler {
             worker.outputs.clear();
         }
         worker.outputs.extend(&heartbeat.outputs);
-        (worker.stamp, worker.silent_ticks, worker.sent) = (heartbeat.stamp, 0, None);
+        worker.stamp = heartbeat.stamp;
+        worker.silent_ticks = 0;
+        worker.sent = None;
         let is_held = |attempt: &Attempt| matches!(attempt.task, Task::Map(map) if heartbeat.outputs.contains(&(attempt.job, map)));
         self.end_attempts(ctx, "done", |worker, attempt| worker == node && is_held(attempt));
         true
@@ -190,6 +192,8 @@ fn log(ctx: Ctx, node: NodeId, attempt: &Attempt, what: &str) {
         Task::Map(index) => format!("map {index}"),
         Task::Reduce(index) => format!("reduce {index}"),
     };
-    let (id, job, node) = (attempt.id.to_string(), attempt.number.to_string(), node.to_string());
+    let id = attempt.id.to_string();
+    let job = attempt.number.to_string();
+    let node = node.to_string();
     ctx.out.label(AttemptEvent { attempt: &id, job: &job, task: &task, node: &node, what }.to_string());
 }

@@ -58,7 +58,8 @@ impl Shuffle {
         }
         if at.offset == download.bytes.len() as u64 || settings.has(PlantedBug::FetchesTwice) {
             download.bytes.extend_from_slice(&bytes);
-            (download.is_complete, download.requested) = (last, None);
+            download.is_complete = last;
+            download.requested = None;
         }
     }
 

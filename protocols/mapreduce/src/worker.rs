@@ -191,7 +191,8 @@ impl Worker {
             Stage::Ended(report) => Some((*attempt, report.clone()?)),
             _ => None,
         });
-        let (reports, outputs) = (ended.chain(extra).collect(), self.outputs.keys().copied().collect());
+        let reports = ended.chain(extra).collect();
+        let outputs = self.outputs.keys().copied().collect();
         self.stamp.1 += 1;
         ctx.out.send(MASTER, Message::Heartbeat(Heartbeat { stamp: self.stamp, reports, outputs }));
     }

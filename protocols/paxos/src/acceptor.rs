@@ -84,7 +84,8 @@ impl Register {
     pub fn learn(&mut self, settings: &Settings, version: u64, value: &Value) -> bool {
         if version <= self.version {
             if settings.has(PlantedBug::ForgetsWhenChosen) {
-                (self.promised, self.accepted) = (Ballot::ZERO, None);
+                self.promised = Ballot::ZERO;
+                self.accepted = None;
             }
             return false;
         }
@@ -138,7 +139,8 @@ mod tests {
 
     #[test]
     fn a_promise_binds_and_equal_ballots_pass() {
-        let (settings, mut register) = (Settings::new(3), Register::default());
+        let settings = Settings::new(3);
+        let mut register = Register::default();
         assert_eq!(register.prepare(&settings, 1, ballot(2, 0)), AcceptorResponse::Granted);
         assert_eq!(register.prepare(&settings, 1, ballot(1, 2)), AcceptorResponse::Refused);
         assert_eq!(register.prepare(&settings, 1, ballot(2, 0)), AcceptorResponse::Granted, "a repetition");
@@ -153,7 +155,8 @@ mod tests {
 
     #[test]
     fn instances_open_one_after_another() {
-        let (settings, mut register) = (Settings::new(3), Register::default());
+        let settings = Settings::new(3);
+        let mut register = Register::default();
         assert_eq!(register.prepare(&settings, 2, ballot(1, 0)), AcceptorResponse::Behind);
         register.accept(&settings, 1, ballot(1, 0), &value(ballot(1, 0)));
         assert!(!register.chosen(&settings, 1, ballot(9, 0)), "another ballot's value may be another");

@@ -220,7 +220,8 @@ mod tests {
     use base::NodeId;
 
     fn samples() -> Vec<Message> {
-        let (key, version) = (u32::MAX, 300);
+        let key = u32::MAX;
+        let version = 300;
         let ballot = Ballot { round: 70_000, node: NodeId(4), life: 3 };
         let value = Value::after(
             &Value::after(&Value::default(), Ballot::ZERO, Bytes::new()),

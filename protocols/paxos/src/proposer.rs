@@ -145,7 +145,8 @@ impl Attempt {
 
     /// The current phase's message, for the acceptors that have not responded.
     fn message(&self, key: u32, latest: u64) -> Option<(Message, Responses)> {
-        let (version, ballot) = (self.version, self.ballot);
+        let version = self.version;
+        let ballot = self.ballot;
         Some(match &self.phase {
             AttemptPhase::Query { id, answers, .. } => (Message::Query { key, id: *id, version: latest }, *answers),
             AttemptPhase::Prepare { promises, .. } => (Message::Prepare { key, version, ballot }, *promises),
@@ -189,7 +190,9 @@ impl Server {
     /// Queries the latest decided version.
     fn query(&mut self, ctx: Ctx, key: u32, operation: ClientOperation) {
         self.query_count += 1;
-        let (id, me, wiped) = (self.query_count, self.me, self.wiped);
+        let id = self.query_count;
+        let me = self.me;
+        let wiped = self.wiped;
         let Some(entry) = self.keys.get_mut(&key) else { return };
         let latest = entry.register.version;
         let mut answers = Responses::default();
@@ -225,7 +228,8 @@ impl Server {
     /// either known or reported as in flight.
     fn answer_query(&mut self, ctx: Ctx, key: u32) {
         let bug_local = self.settings.has(PlantedBug::ReadLocal);
-        let (quorum, bug_skips) = (self.settings.promises(), self.settings.has(PlantedBug::ReadSkipsInFlight));
+        let quorum = self.settings.promises();
+        let bug_skips = self.settings.has(PlantedBug::ReadSkipsInFlight);
         let Some(entry) = self.keys.get_mut(&key) else { return };
         let Some(attempt) = &mut entry.attempt else { return };
         let AttemptPhase::Query { answers, in_flight, .. } = &attempt.phase else { return };
@@ -245,7 +249,8 @@ impl Server {
 
     /// Phase 1 for the open instance, at a ballot above all that this server has seen.
     fn prepare(&mut self, ctx: Ctx, key: u32, operation: ClientOperation, refusals: u32) {
-        let (node, life) = (self.me, self.life);
+        let node = self.me;
+        let life = self.life;
         let Some(entry) = self.keys.get_mut(&key) else { return };
         entry.round = entry.round.max(entry.register.promised.round) + 1;
         let ballot = Ballot { round: entry.round, node, life };
@@ -291,7 +296,8 @@ impl Server {
                 Err(answer) => return self.finish(ctx, key, answer),
             },
         };
-        let (version, ballot) = (attempt.version, attempt.ballot);
+        let version = attempt.version;
+        let ballot = attempt.ballot;
         attempt.phase = AttemptPhase::Accept { acceptances: Responses::default(), value: value.clone() };
         self.events.push(Event::proposed(key, version, ballot, &value));
         self.send_phase(ctx, key);
@@ -308,7 +314,9 @@ impl Server {
         if acceptances.count(&self.settings) < self.settings.acceptances() {
             return;
         }
-        let (value, ballot, version) = (value.clone(), attempt.ballot, attempt.version);
+        let value = value.clone();
+        let ballot = attempt.ballot;
+        let version = attempt.version;
         // This announces a fact and promises nothing, so it need not wait for the disk.
         self.to_peers(ctx, &Message::Chosen { key, version, ballot }, Responses::default());
         self.learn(ctx, key, version, &value);

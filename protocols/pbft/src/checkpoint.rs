@@ -63,7 +63,8 @@ impl<S: StateMachine> Replica<S> {
     /// Signs and broadcasts the digest of the current state.
     pub(crate) fn take_checkpoint(&mut self, ctx: Ctx) {
         let state = self.application.snapshot();
-        let (slot, digest) = (self.executed, self.settings.keys.digest(&state));
+        let slot = self.executed;
+        let digest = self.settings.keys.digest(&state);
         self.events.push(Event::State(slot, digest.short()));
         self.own_states.insert(slot, state);
         let signature = self.sign(&signed_bytes::checkpoint(slot, &digest));
@@ -118,7 +119,8 @@ impl<S: StateMachine> Replica<S> {
             application.replies.clear();
         }
         ctx.out.mark(Mark::StateTransferred);
-        (self.application, self.executed) = (application, slot);
+        self.application = application;
+        self.executed = slot;
         self.stable = StableCheckpoint { proof, state };
         self.record_stable(ctx);
         let replies = &self.application.replies;

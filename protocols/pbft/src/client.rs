@@ -107,7 +107,8 @@ impl<S: Service> Client<S> {
         };
         let number = &mut self.numbers[usize::from(slot)];
         *number += 1;
-        let (client, number) = (self.id | u64::from(slot), *number);
+        let client = self.id | u64::from(slot);
+        let number = *number;
         let signature =
             self.settings.keys.sign(Signer::Client(client), &Request::signed_bytes(client, number, &access));
         let request = Request { client, number, access, signature };

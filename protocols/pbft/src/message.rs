@@ -95,7 +95,10 @@ impl Codec for Request {
     }
 
     fn read_from(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let (client, number, kind, bytes) = (reader.number()?, reader.number()?, reader.number()?, reader.bytes()?);
+        let client = reader.number()?;
+        let number = reader.number()?;
+        let kind = reader.number()?;
+        let bytes = reader.bytes()?;
         let access = match kind {
             0 => Access::Command(bytes),
             1 => Access::Query(bytes),

@@ -18,7 +18,8 @@ impl<S: StateMachine> Replica<S> {
         while !self.changing && self.is_primary() && self.next <= self.executed.max(self.base) + self.settings.in_flight
         {
             let Some(batch) = self.next_batch() else { return };
-            let (slot, digest) = (self.next, self.settings.keys.digest(&batch.0));
+            let slot = self.next;
+            let digest = self.settings.keys.digest(&batch.0);
             let proposal = self.signed_proposal(self.view, slot, digest);
             self.next += 1;
             let entry = self.slots.entry(slot).or_default();
@@ -41,7 +42,8 @@ impl<S: StateMachine> Replica<S> {
 
     /// Takes queued requests, up to the size of a batch.
     fn next_batch(&mut self) -> Option<Batch> {
-        let (mut requests, mut bytes) = (Vec::new(), 0);
+        let mut requests = Vec::new();
+        let mut bytes = 0;
         while bytes < self.settings.batch_bytes
             && let Some(client) = self.queue.pop_front()
         {
@@ -103,7 +105,9 @@ impl<S: StateMachine> Replica<S> {
 
     /// Restores this server's votes in the current view after a restart.
     pub(crate) fn restore_votes(&mut self) {
-        let (me, view, is_primary) = (self.me, self.view, self.is_primary());
+        let me = self.me;
+        let view = self.view;
+        let is_primary = self.is_primary();
         let voted = |(number, slot): (&u64, &Slot)| {
             let proposal = slot.proposal.clone().filter(|_| slot.accepted)?;
             let is_prepared = slot.prepared.as_ref().is_some_and(|proof| proof.proposal.view == view);
@@ -111,7 +115,8 @@ impl<S: StateMachine> Replica<S> {
         };
         let voted: Vec<_> = self.slots.iter().filter_map(voted).collect();
         for (number, proposal, is_prepared) in voted {
-            let (prepare, commit) = (self.vote(PREPARE, &proposal), self.vote(COMMIT, &proposal));
+            let prepare = self.vote(PREPARE, &proposal);
+            let commit = self.vote(COMMIT, &proposal);
             let Some(slot) = self.slots.get_mut(&number) else { continue };
             slot.prepares.extend((!is_primary).then_some((me, prepare)));
             slot.commits.extend(is_prepared.then_some((me, commit)));
@@ -168,7 +173,8 @@ impl<S: StateMachine> Replica<S> {
 
     /// Marks the slot prepared or committed if it has a quorum of votes.
     fn count_votes(&mut self, ctx: Ctx, slot: u64) {
-        let (quorum, primary) = (self.settings.quorum(), self.settings.primary(self.view));
+        let quorum = self.settings.quorum();
+        let primary = self.settings.primary(self.view);
         let Some(entry) = self.slots.get_mut(&slot) else { return };
         let Some(proposal) = entry.proposal.as_ref().filter(|_| entry.accepted) else { return };
         if entry.prepared.as_ref().is_none_or(|proof| proof.proposal.view < proposal.view) {

@@ -253,7 +253,9 @@ impl<S: StateMachine> Replica<S> {
     fn recover(&mut self, disk: &RecoveredState) -> Result<(), proto::DecodeError> {
         if let Some(bytes) = disk.blobs.get(VIEW) {
             let mut reader = Reader::new(bytes);
-            (self.view, self.changing, self.next) = (reader.number()?, reader.flag()?, reader.number()?);
+            self.view = reader.number()?;
+            self.changing = reader.flag()?;
+            self.next = reader.number()?;
             self.base = reader.number()?;
             self.assign_reproposals(&reader.read::<Vec<_>>()?);
         }
@@ -293,7 +295,8 @@ impl<S: StateMachine> Replica<S> {
         let slot = self.slots.entry(slot_number).or_default();
         slot.batches.insert(proposal.digest, batch);
         if proposal.view == self.view {
-            (slot.proposal, slot.accepted) = (Some(proposal), true);
+            slot.proposal = Some(proposal);
+            slot.accepted = true;
         }
         slot_number
     }
@@ -425,9 +428,10 @@ impl<S: StateMachine> Replica<S> {
     /// Broadcasts a message once all writes so far are durable.
     pub(crate) fn broadcast(&self, ctx: Ctx, message: &Message) {
         for node in NodeId::all(self.settings.nodes).filter(|node| *node != self.me) {
-            match self.settings.has(PlantedBug::VotesNotSaved) {
-                true => ctx.out.send_now(Address::Node(node), message.clone()),
-                false => ctx.out.send(Address::Node(node), message.clone()),
+            if self.settings.has(PlantedBug::VotesNotSaved) {
+                ctx.out.send_now(Address::Node(node), message.clone())
+            } else {
+                ctx.out.send(Address::Node(node), message.clone())
             }
         }
     }

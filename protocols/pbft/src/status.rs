@@ -66,7 +66,8 @@ impl<S: StateMachine> Replica<S> {
 
     /// Accepts a batch with a valid commit proof, from any view.
     pub(crate) fn on_committed(&mut self, ctx: Ctx, proof: Proof, batch: Batch) {
-        let (slot_number, digest) = (proof.proposal.slot, proof.proposal.digest);
+        let slot_number = proof.proposal.slot;
+        let digest = proof.proposal.digest;
         let is_new =
             slot_number > self.executed && self.slots.get(&slot_number).is_none_or(|slot| slot.committed.is_none());
         let is_proven = || self.voters(&proof, COMMIT).count() >= self.settings.quorum();

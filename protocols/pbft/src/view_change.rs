@@ -17,13 +17,15 @@ use crate::signed_bytes::{self, PREPARE};
 impl<S: StateMachine> Replica<S> {
     /// Requests this view, and broadcasts what it has prepared.
     pub(crate) fn start_view_change(&mut self, ctx: Ctx, view: u64) {
-        (self.view, self.changing) = (view, true);
+        self.view = view;
+        self.changing = true;
         self.changing_since = ctx.now.monotonic;
         self.attempts += 1;
         self.record_view(ctx, &[]);
         let prepared: Vec<Proof> = self.slots.values().filter_map(|slot| slot.prepared.clone()).collect();
         let prepared = if self.settings.has(PlantedBug::DropsPrepared) { Vec::new() } else { prepared };
-        let (node, stable) = (self.me, self.stable.proof.clone());
+        let node = self.me;
+        let stable = self.stable.proof.clone();
         let signature = self.sign(&signed_bytes::view_change(view, node, &stable, &prepared));
         let change = Arc::new(ViewChange { view, stable, prepared, node, signature });
         self.changes.entry(view).or_default().insert(node, Arc::clone(&change));
@@ -62,8 +64,10 @@ impl<S: StateMachine> Replica<S> {
         if !self.is_valid_view_change(&change) {
             return;
         }
-        let (view, is_from_primary) = (self.view, !self.changing && change.node == self.settings.primary(self.view));
-        let (node, signature) = (change.node, change.signature.clone());
+        let view = self.view;
+        let is_from_primary = !self.changing && change.node == self.settings.primary(self.view);
+        let node = change.node;
+        let signature = change.signature.clone();
         let before = self.changes.entry(change.view).or_default().insert(node, change);
         self.state_changes += u64::from(before.is_none_or(|before| before.signature != signature));
         self.join_view_change(ctx);
@@ -136,7 +140,8 @@ impl<S: StateMachine> Replica<S> {
         if changes.len() < self.settings.new_view_quorum() || !changes.contains_key(&self.me) {
             return;
         }
-        let (view, changes) = (self.view, changes.values().cloned().collect::<Vec<_>>());
+        let view = self.view;
+        let changes = changes.values().cloned().collect::<Vec<_>>();
         let (_, selection) = self.select_reproposals(&changes);
         let proposals = selection.into_iter().map(|(slot, digest)| self.signed_proposal(view, slot, digest)).collect();
         let signature = self.sign(&signed_bytes::new_view(view, &changes));
@@ -156,9 +161,10 @@ impl<S: StateMachine> Replica<S> {
         let mut latest: BTreeMap<u64, &Proposal> = BTreeMap::new();
         for proof in changes.iter().flat_map(|change| &change.prepared) {
             let best = latest.entry(proof.proposal.slot).or_insert(&proof.proposal);
-            let is_better = match self.settings.has(PlantedBug::OldestViewWins) {
-                true => proof.proposal.view < best.view,
-                false => proof.proposal.view > best.view,
+            let is_better = if self.settings.has(PlantedBug::OldestViewWins) {
+                proof.proposal.view < best.view
+            } else {
+                proof.proposal.view > best.view
             };
             if is_better {
                 *best = &proof.proposal;
@@ -196,10 +202,12 @@ impl<S: StateMachine> Replica<S> {
     /// Enters a view: discards the votes of earlier views, and votes on the re-proposals.
     fn enter_view(&mut self, ctx: Ctx, new: Arc<NewView>) {
         ctx.out.mark(Mark::ViewStarted);
-        (self.view, self.changing) = (new.view, false);
+        self.view = new.view;
+        self.changing = false;
         self.changes = self.changes.split_off(&(new.view + 1));
         for slot in self.slots.values_mut() {
-            (slot.proposal, slot.accepted) = (None, false);
+            slot.proposal = None;
+            slot.accepted = false;
             slot.prepares.clear();
             slot.commits.clear();
         }

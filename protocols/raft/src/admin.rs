@@ -94,7 +94,8 @@ impl<S: StateMachine> Replica<S> {
 
     fn advance_change(&mut self, ctx: Ctx) {
         let Role::Leader(leader) = &self.role else { return };
-        let (members, change) = (self.log.members(), leader.change);
+        let members = self.log.members();
+        let change = leader.change;
         if self.log.members_since() > self.commit
             && !(members.is_joint() && self.settings.has(PlantedBug::LeavesJointEarly))
         {

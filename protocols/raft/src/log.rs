@@ -205,7 +205,8 @@ impl Log {
 
     /// Binary search for that batch after `low`. Its position is at most `index - base - 1`.
     fn search_batches(&self, low: usize, index: u64) -> usize {
-        let (mut low, mut high) = (low + 1, (self.batches.len() - 1).min((index - self.base - 1) as usize));
+        let mut low = low + 1;
+        let mut high = (self.batches.len() - 1).min((index - self.base - 1) as usize);
         while low < high {
             let middle = (low + high).div_ceil(2);
             if self.batches[middle].first <= index { low = middle } else { high = middle - 1 }
@@ -287,7 +288,8 @@ impl Log {
     pub fn discard(&mut self, index: u64) {
         let Some(term) = self.term(index).filter(|_| index > self.base) else { return };
         self.bytes = self.bytes_after(index);
-        (self.base, self.base_term) = (index, term);
+        self.base = index;
+        self.base_term = term;
         while self.batches.front().is_some_and(|batch| batch.last() <= index) {
             self.batches.pop_front();
         }
@@ -360,7 +362,8 @@ impl Log {
 /// The count and size of the longest prefix of `records` within `limit` bytes (at least one
 /// record).
 fn prefix_within<'a>(records: impl Iterator<Item = &'a Bytes>, limit: usize) -> (usize, usize) {
-    let (mut count, mut bytes) = (0, 0);
+    let mut count = 0;
+    let mut bytes = 0;
     for record in records {
         if count > 0 && bytes + record.len() > limit {
             break;
@@ -455,7 +458,9 @@ mod tests {
             log.push(records(&[1, 1, 2]));
             log
         };
-        let (mut cut, mut gone, mut same) = (of_three(), of_three(), log(&[1, 1, 2]));
+        let mut cut = of_three();
+        let mut gone = of_three();
+        let mut same = log(&[1, 1, 2]);
         assert_eq!(Fingerprint::of(&cut), Fingerprint::of(&same), "however it came");
         cut.truncate(2);
         cut.push(records(&[3]));

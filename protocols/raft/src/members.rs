@@ -82,7 +82,9 @@ impl Members {
     pub fn decode(bytes: &[u8]) -> Option<Members> {
         let bytes: &[u8; MEMBERS_BYTES] = bytes.try_into().ok()?;
         let mut sets = bytes.chunks_exact(8).map(|word| NodeSet(u64::from_le_bytes(word.try_into().expect("8 bytes"))));
-        let (voters, outgoing, learners) = (sets.next()?, sets.next()?, sets.next()?);
+        let voters = sets.next()?;
+        let outgoing = sets.next()?;
+        let learners = sets.next()?;
         let valid = !voters.is_empty() && voters.or(outgoing).and(learners).is_empty();
         valid.then_some(Members { voters, outgoing, learners })
     }

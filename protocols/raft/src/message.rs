@@ -339,7 +339,8 @@ mod flagged_access {
     }
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Result<(bool, Access), DecodeError> {
-        let (flags, bytes) = (reader.number()?, reader.rest());
+        let flags = reader.number()?;
+        let bytes = reader.rest();
         if flags > (HERE | QUERY) {
             return Err(DecodeError(format!("request with flags {flags}")));
         }
@@ -409,7 +410,8 @@ mod tests {
     }
 
     fn samples() -> Vec<Message> {
-        let (term, index) = (300, u64::MAX);
+        let term = 300;
+        let index = u64::MAX;
         let command = Bytes::from_static(b"\x01key=value");
         let mut samples = vec![
             Message::Request { id: 1 << 63, here: true, access: Access::Query(command.clone()) },

@@ -85,7 +85,8 @@ impl AspectSnapshot {
     /// Updates the snapshot, and returns the aspects that changed.
     #[inline]
     fn update<S: StateMachine>(&mut self, server: &Replica<S>) -> Aspects {
-        let (log, progress) = (server.log(), server.progress());
+        let log = server.log();
+        let progress = server.progress();
         let mut changes = if std::mem::replace(&mut self.checked, true) { 0 } else { EVERYTHING };
         changes |= track(&mut self.term, server.term(), LEADERSHIP);
         changes |= track(&mut self.vote, server.vote(), LEADERSHIP);

@@ -241,7 +241,8 @@ impl<S: StateMachine> Replica<S> {
 
     /// Answers the reads of every round that a quorum has confirmed.
     pub(crate) fn confirm_rounds(&mut self, ctx: Ctx) {
-        let (members, unconfirmed) = (self.log.members(), self.settings.has(PlantedBug::ReadUnconfirmed));
+        let members = self.log.members();
+        let unconfirmed = self.settings.has(PlantedBug::ReadUnconfirmed);
         while let Role::Leader(leader) = &mut self.role
             && let Some(round) = leader.rounds.pop_confirmed(|acks| unconfirmed || members.has_quorum(acks))
         {
@@ -287,7 +288,8 @@ impl<S: StateMachine> Replica<S> {
         let reads = std::mem::take(&mut self.follower_reads.queued);
         self.follower_reads.context = self.follower_reads.context.wrapping_add(1);
         self.follower_reads.waiting += reads.len();
-        let (context, since) = (self.follower_reads.context, ctx.now.monotonic);
+        let context = self.follower_reads.context;
+        let since = ctx.now.monotonic;
         self.follower_reads.requested.push_back(ReadIndexRequest { context, since, index: 0, reads });
         // A request promises nothing, so it need not wait for the disk.
         ctx.out.send_now(Address::Node(leader), Message::ReadIndex { term: self.term, context });

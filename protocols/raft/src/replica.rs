@@ -187,7 +187,10 @@ impl<S: StateMachine> Actor for Replica<S> {
             Role::Candidate { votes, .. } => (2, votes.count() > 1),
             Role::Leader(leader) => (3, leader.rounds.is_busy()),
         };
-        let (mut probing, mut behind, mut sending_snapshot, mut in_transfer) = (false, false, false, false);
+        let mut probing = false;
+        let mut behind = false;
+        let mut sending_snapshot = false;
+        let mut in_transfer = false;
         if let Role::Leader(leader) = &self.role {
             probing = leader.progress.iter().any(|peer| matches!(peer.sending, ReplicationMode::Probe { .. }));
             sending_snapshot =
@@ -197,8 +200,10 @@ impl<S: StateMachine> Actor for Replica<S> {
         }
         let members = self.log.members();
         let changing = self.log.members_since() > self.commit;
-        let (joint, learning) = (members.is_joint(), !members.learners.is_empty());
-        let (non_voter, installing) = (!members.is_voter(self.me), self.is_installing());
+        let joint = members.is_joint();
+        let learning = !members.learners.is_empty();
+        let non_voter = !members.is_voter(self.me);
+        let installing = self.is_installing();
         let compacted = self.log.base() > 0;
         let uncommitted = self.log.last_index() > self.commit;
         let old_tail = uncommitted && self.log.last_term() < self.term;
@@ -273,7 +278,8 @@ impl<S: StateMachine> Replica<S> {
         }
         if self.settings.has(PlantedBug::CommitNotSynced) && !disk.blobs.is_empty() {
             let saved = disk.blobs.get(COMMIT).and_then(|bytes| Some(u64::from_le_bytes(*bytes.first_chunk::<8>()?)));
-            let (saved, applied) = (saved.unwrap_or(0), self.commit);
+            let saved = saved.unwrap_or(0);
+            let applied = self.commit;
             if saved < applied {
                 return Err(format!("entry {applied} is applied, but the commit index is {saved}"));
             }
@@ -282,7 +288,9 @@ impl<S: StateMachine> Replica<S> {
         // other message that depended on either was sent, so it is safe to adopt that term.
         if self.log.last_term() > self.term {
             ctx.out.mark(Mark::TermRecoveredFromLog);
-            (self.term, self.vote, self.unsaved) = (self.log.last_term(), None, true);
+            self.term = self.log.last_term();
+            self.vote = None;
+            self.unsaved = true;
         }
         Ok(())
     }
@@ -595,7 +603,8 @@ impl<S: StateMachine> Replica<S> {
     pub(crate) fn send_before_vote_is_saved(&mut self, ctx: Ctx, to: NodeId, message: Message) {
         ctx.out.put(VOTE, encode_vote(self.term, None));
         ctx.out.send(Address::Node(to), message);
-        (self.unsaved, self.half_saved) = (false, true);
+        self.unsaved = false;
+        self.half_saved = true;
     }
 
     pub(crate) fn halt(&mut self, ctx: Ctx, reason: String) {

@@ -48,7 +48,8 @@ impl<S: StateMachine> Replica<S> {
     /// is durable, and the term was durable before the election.
     pub(crate) fn replicate(&mut self, ctx: Ctx) {
         let Role::Leader(leader) = &mut self.role else { return };
-        let (last_index, mut sending_snapshot) = (self.log.last_index(), false);
+        let last_index = self.log.last_index();
+        let mut sending_snapshot = false;
         for node in self.log.members().all().iter().filter(|&node| node != self.me) {
             let peer = &mut leader.progress[node.index()];
             while peer.next <= last_index && peer.has_room(self.settings.in_flight, self.settings.in_flight_bytes) {
@@ -60,7 +61,9 @@ impl<S: StateMachine> Replica<S> {
                 let (entries, bytes) = self.log.take(peer.next, self.settings.append_bytes);
                 peer.sent(prev_index + entries.len() as u64, bytes, ctx.now.monotonic);
                 peer.told_commit = self.commit;
-                let (term, commit, session) = (self.term, self.commit, peer.session);
+                let term = self.term;
+                let commit = self.commit;
+                let session = peer.session;
                 let message = Message::Append { term, prev_index, prev_term, commit, entries, session };
                 ctx.out.send_now(Address::Node(node), message);
             }
@@ -134,7 +137,9 @@ impl<S: StateMachine> Replica<S> {
                     peer.probe(peer.matched + 1, false); // the entry is gone: a snapshot is due
                     continue;
                 };
-                let (term, commit, session) = (self.term, self.commit, peer.session);
+                let term = self.term;
+                let commit = self.commit;
+                let session = peer.session;
                 let entries = Records::default();
                 let message = Message::Append { term, prev_index, prev_term, commit, entries, session };
                 ctx.out.send_now(Address::Node(node), message);
@@ -149,7 +154,8 @@ impl<S: StateMachine> Replica<S> {
     }
 
     pub(crate) fn on_accepted(&mut self, ctx: Ctx, from: NodeId, index: u64, session: u64) {
-        let (last_index, goes_back) = (self.log.last_index(), self.settings.has(PlantedBug::MatchGoesBack));
+        let last_index = self.log.last_index();
+        let goes_back = self.settings.has(PlantedBug::MatchGoesBack);
         let Some(peer) = self.peer(from, session) else {
             if self.is_leader() {
                 ctx.out.mark(Mark::OldSession);

@@ -134,9 +134,10 @@ impl<S: StateMachine> Replica<S> {
         if self.applied <= self.snapshot_index() || self.is_installing() {
             return;
         }
-        let (index, state) = match self.settings.has(PlantedBug::FlushesUncommitted) {
-            true => self.uncommitted_state(),
-            false => (self.applied, self.state.snapshot()),
+        let (index, state) = if self.settings.has(PlantedBug::FlushesUncommitted) {
+            self.uncommitted_state()
+        } else {
+            (self.applied, self.state.snapshot())
         };
         let Some(term) = self.log.term(index) else { return };
         let snapshot = Snapshot::new((index, term), self.log.members_at(index), &state);
@@ -172,7 +173,8 @@ impl<S: StateMachine> Replica<S> {
 
     /// Discards the log that the latest snapshot covers, except for a tail.
     fn compact(&mut self, ctx: Ctx) {
-        let (end, mut kept_bytes) = (self.snapshot_index(), 0);
+        let end = self.snapshot_index();
+        let mut kept_bytes = 0;
         let start = end.saturating_sub(self.settings.snapshot_keep).max(self.log.base());
         let too_large = (start + 1..=end).rev().find(|index| {
             kept_bytes += self.log.entry(*index).map_or(0, |entry| entry.record.len() as u64);
@@ -216,7 +218,8 @@ impl<S: StateMachine> Replica<S> {
             return Ok(());
         }
         self.state = S::restore(&snapshot.state()).map_err(|error| error.to_string())?;
-        (self.commit, self.applied) = (snapshot.index, snapshot.index);
+        self.commit = snapshot.index;
+        self.applied = snapshot.index;
         if self.log.term(snapshot.index) != Some(snapshot.term) {
             // The crash came before the log was replaced, or lost entries that the snapshot covers.
             ctx.out.mark(Mark::SnapshotWithoutLog);
@@ -245,7 +248,8 @@ impl<S: StateMachine> Replica<S> {
             let ReplicationMode::Snapshot { index, offset, paused: false } = &mut peer.sending else { continue };
             if *index != snapshot.index {
                 // A newer snapshot exists, so restart with that.
-                (*index, *offset) = (snapshot.index, 0);
+                *index = snapshot.index;
+                *offset = 0;
                 ctx.out.mark(Mark::SnapshotSuperseded);
             }
             let start = (*offset).min(snapshot.blob.len() as u64);
@@ -274,7 +278,8 @@ impl<S: StateMachine> Replica<S> {
             && *sending == index
             && *offset != at
         {
-            (*offset, *paused) = (at, false);
+            *offset = at;
+            *paused = false;
         }
     }
 }
@@ -343,12 +348,14 @@ impl<S: StateMachine> Replica<S> {
             self.replace_log(ctx, &snapshot);
         }
         if self.settings.has(PlantedBug::SnapshotSetsTerm) {
-            (self.term, self.unsaved) = (snapshot.term, true);
+            self.term = snapshot.term;
+            self.unsaved = true;
         }
         ctx.out.mark(Mark::SnapshotInstalled);
         ctx.out.label(format!("installed a snapshot up to entry {index} of term {}", snapshot.term));
         self.state = state;
-        (self.commit, self.applied) = (index, index);
+        self.commit = index;
+        self.applied = index;
         (self.snapshots.latest, self.snapshots.applied_bytes) = (Some(snapshot), 0);
         if term == self.term {
             self.send_durable(ctx, from, Message::Accepted { term, index, session });

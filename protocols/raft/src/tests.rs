@@ -32,7 +32,8 @@ struct Harness<A> {
 
 impl<A: Actor<Message = Message>> Harness<A> {
     fn boot(boot: impl FnOnce(&mut Context<'_, Message>) -> A) -> Self {
-        let (mut rng, mut out) = (Rng::new(Seed(1)), Out::new());
+        let mut rng = Rng::new(Seed(1));
+        let mut out = Out::new();
         let now = Time(1_000_000_000);
         let actor = boot(&mut Context { now: clock(now), rng: &mut rng, out: &mut out });
         let mut bench = Harness { actor, now, rng, out, outputs: Vec::new() };
@@ -441,7 +442,8 @@ fn no_snapshot_is_taken_while_a_later_one_is_on_its_way_to_the_disk() {
     n1.receive(2, append(1, (0, 0), &[1, 1, 1], 0));
     n1.sync();
     let snapshot = Snapshot::new((5, 1), n1.actor.members(), &Kv::default().snapshot());
-    let (size, chunk) = (snapshot.blob.len() as u64, snapshot.blob.clone());
+    let size = snapshot.blob.len() as u64;
+    let chunk = snapshot.blob.clone();
     n1.outputs.clear();
     n1.receive(2, Message::Snapshot { term: 1, session: 0, index: 5, last_term: 1, size, offset: 0, chunk });
     n1.receive(2, Message::Heartbeat { term: 1, commit: 3, context: 0 });
@@ -632,7 +634,8 @@ fn large_entries_are_compacted_by_their_size() {
     };
     let mut record = Vec::new();
     Entry::encode(&mut record, 1, EntryKind::Command, &command);
-    let (record, mut largest) = (Bytes::from(record), 0);
+    let record = Bytes::from(record);
+    let mut largest = 0;
     for index in 0..100 {
         let mut message = append(1, (index, index.min(1)), &[], index + 1);
         if let Message::Append { entries, .. } = &mut message {

@@ -18,7 +18,8 @@ fn main() {
         world.run_for(Duration::from_secs(4)).expect("nothing is broken");
         world.drive(20, (Duration::ZERO, Duration::from_millis(5)), move |index| {
             let mut rng = Rng::new(Seed(1).nth(index));
-            let (key, node) = (rng.next_u64() as u32, NodeId(rng.below(nodes as u64) as u16));
+            let key = rng.next_u64() as u32;
+            let node = NodeId(rng.below(nodes as u64) as u16);
             Some((Request::read(key), Target::Node(node)))
         });
         world.run_for(Duration::from_secs(3)).expect("nothing is broken");
@@ -26,7 +27,8 @@ fn main() {
             let seen = NodeId::all(nodes).filter_map(|node| world.observe(node));
             seen.flat_map(|seen| seen.gauges).filter(|(gauge, _)| *gauge == name).map(|(_, value)| value).sum()
         };
-        let (lookups, hops) = (gauge("lookups"), gauge("hops"));
+        let lookups = gauge("lookups");
+        let hops = gauge("hops");
         let average = hops as f64 / lookups.max(1) as f64;
         println!("| {nodes} | {lookups} | {average:.1} | {:.1} |", (nodes as f64).log2() / 2.0);
     }

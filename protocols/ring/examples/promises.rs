@@ -86,7 +86,8 @@ fn main() {
             0 => "0".to_string(),
             nanos => base::units::show_duration(Duration::from_nanos(nanos)),
         };
-        let (quorums, repair) = (if sloppy { "sloppy" } else { "strict" }, format!("{repair:?}").to_lowercase());
+        let quorums = if sloppy { "sloppy" } else { "strict" };
+        let repair = format!("{repair:?}").to_lowercase();
         let staleness = format!("{}, {}, {}", seconds(0.5), seconds(0.99), seconds(1.0));
         println!("| {n}, {r}, {w} | {quorums} | {repair} | {} | {staleness} |", kept.join(" | "));
     }

@@ -192,7 +192,8 @@ impl Chord {
         if self.successors.is_empty() && !alone {
             return;
         }
-        let (before, after) = (self.predecessor, self.successors.clone());
+        let before = self.predecessor;
+        let after = self.successors.clone();
         ctx.out.send_now(Address::Node(from), Message::Tell { id, before, after });
     }
 
@@ -239,7 +240,8 @@ impl Chord {
     pub(crate) fn on_notify(&mut self, from: NodeId) {
         let is_better = self.predecessor.is_none_or(|current| self.circle.is_between(current, from, self.me));
         if is_better || self.predecessor == Some(from) {
-            (self.predecessor, self.silent_rounds) = (Some(from), 0);
+            self.predecessor = Some(from);
+            self.silent_rounds = 0;
         }
     }
 

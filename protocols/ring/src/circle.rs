@@ -1,7 +1,7 @@
 //! The positions of nodes and keys on the hash ring of size 2^64, which all members compute alike.
 
+use balance::hashing::{Member, Ring};
 use base::{NodeId, mix};
-use hashing::{Member, Ring};
 
 /// Keeps the positions of keys independent of those of nodes.
 const KEY_SALT: u64 = 0x6b65_7973;
@@ -19,8 +19,10 @@ impl Circle {
     /// The ring of `nodes` nodes: consistent hashing with one point each.
     pub fn new(nodes: usize) -> Self {
         let members: Vec<Member> = (0..nodes as u64).map(Member::new).collect();
-        let ring = Ring::new(hashing::Settings { points: 1, ..hashing::Settings::default() }, &members);
-        let (mut positions, mut order) = (vec![0; nodes], Vec::with_capacity(2 * nodes));
+        let ring =
+            Ring::new(balance::hashing::Settings { points: 1, ..balance::hashing::Settings::default() }, &members);
+        let mut positions = vec![0; nodes];
+        let mut order = Vec::with_capacity(2 * nodes);
         for (position, id) in ring.points() {
             positions[id as usize] = position;
             order.push(NodeId(id as u16));
@@ -65,14 +67,15 @@ pub fn in_interval(from: u64, position: u64, to: u64) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use hashing::Placement;
+    use balance::hashing::Placement;
 
     use super::*;
 
     #[test]
     fn nodes_have_the_keys_that_consistent_hashing_gives_them() {
         let members: Vec<Member> = (0..7).map(Member::new).collect();
-        let ring = Ring::new(hashing::Settings { points: 1, ..hashing::Settings::default() }, &members);
+        let ring =
+            Ring::new(balance::hashing::Settings { points: 1, ..balance::hashing::Settings::default() }, &members);
         let circle = Circle::new(7);
         for key in 0..500 {
             let position = Circle::key_position(key);

@@ -115,7 +115,8 @@ impl Client {
             // The named server coordinates even if the lookup was wrong, so redirects cannot loop.
             Answer::Elsewhere(node) if node.index() < nodes => {
                 self.coordinators.insert(pending.operation.request.key, node);
-                (pending.node, pending.operation.here) = (node, true);
+                pending.node = node;
+                pending.operation.here = true;
                 return self.pending.send(ctx, token);
             }
             Answer::Elsewhere(_) => Completion::fail(ErrorKind::Malformed),

@@ -109,7 +109,8 @@ impl Chord {
             LookupPurpose::Successor => self.consider(ctx, node),
             LookupPurpose::Finger(finger) => self.set_finger(finger, node),
             LookupPurpose::Coordinator(operation) => {
-                (self.found, self.hops) = (self.found + 1, self.hops + u64::from(hops));
+                self.found += 1;
+                self.hops += u64::from(hops);
                 return Some(operation);
             }
         }

@@ -14,7 +14,8 @@ use crate::settings::Settings;
 
 /// All oracles, for a cluster with these settings.
 pub fn all(settings: &Settings, circle: &Arc<Circle>) -> Vec<Box<dyn Oracle<Server>>> {
-    let (nodes, tries) = (settings.nodes, u64::from(settings.tries));
+    let nodes = settings.nodes;
+    let tries = u64::from(settings.tries);
     vec![
         Box::new(ChordInvariant::new(settings, circle)),
         Box::new(DropsDeadSuccessors { tries, down: vec![false; nodes], since: vec![None; nodes] }),
@@ -115,7 +116,8 @@ impl Oracle<Server> for ChordInvariant {
             return Ok(());
         }
         self.members[node.index()] = now.map(<[NodeId]>::to_vec);
-        let (held, orphan) = (self.held, self.member_without_successor());
+        let held = self.held;
+        let orphan = self.member_without_successor();
         self.held = orphan.is_none();
         let is_excused = self.crashed >= began
             || self.false_suspicion.is_some_and(|false_suspicion| at.since(false_suspicion) < PARTITION_GRACE);
@@ -129,7 +131,8 @@ impl Oracle<Server> for ChordInvariant {
 
     fn after_crash(&mut self, at: Time, node: NodeId) {
         (self.members[node.index()], self.up[node.index()]) = (None, false);
-        (self.held, self.crashed) = (self.member_without_successor().is_none(), at);
+        self.held = self.member_without_successor().is_none();
+        self.crashed = at;
     }
 
     fn rests_after(&self) -> Option<Duration> {
@@ -137,10 +140,12 @@ impl Oracle<Server> for ChordInvariant {
     }
 
     fn at_rest(&mut self, _at: Time, _node: NodeId, _server: &Server) -> Result<(), String> {
-        let (min_principals, principals) = (self.min_principals.min(self.members().count()), self.principals());
-        match principals < min_principals {
-            true => Err(format!("only {principals} members are skipped by nobody; the ring needs {min_principals}")),
-            false => Ok(()),
+        let min_principals = self.min_principals.min(self.members().count());
+        let principals = self.principals();
+        if principals < min_principals {
+            Err(format!("only {principals} members are skipped by nobody; the ring needs {min_principals}"))
+        } else {
+            Ok(())
         }
     }
 
@@ -165,7 +170,8 @@ impl Oracle<Server> for DropsDeadSuccessors {
 
     fn after_step(&mut self, _at: Time, node: NodeId, server: &Server) -> Result<(), String> {
         self.down[node.index()] = false;
-        let (successor, rounds) = (server.chord().successor(), server.chord().rounds());
+        let successor = server.chord().successor();
+        let rounds = server.chord().rounds();
         if !self.down[successor.index()] {
             self.since[node.index()] = None;
             return Ok(());
@@ -173,9 +179,10 @@ impl Oracle<Server> for DropsDeadSuccessors {
         let known = self.since[node.index()].filter(|(dead, _)| *dead == successor);
         let (_, first) = *self.since[node.index()].insert(known.unwrap_or((successor, rounds)));
         // A request to another unresponsive node may be in flight first.
-        match rounds - first > 2 * (self.tries + 2) {
-            true => Err(format!("{node} has queried {successor}, which is dead, for {} rounds", rounds - first)),
-            false => Ok(()),
+        if rounds - first > 2 * (self.tries + 2) {
+            Err(format!("{node} has queried {successor}, which is dead, for {} rounds", rounds - first))
+        } else {
+            Ok(())
         }
     }
 
@@ -255,7 +262,8 @@ impl Oracle<Server> for ReplicasAgree {
 
     fn at_rest(&mut self, at: Time, node: NodeId, server: &Server) -> Result<(), String> {
         if at != self.at {
-            (self.at, self.seen) = (at, BTreeMap::new());
+            self.at = at;
+            self.seen = BTreeMap::new();
         }
         for (key, cell) in server.store().cells(0).filter(|(key, _)| server.is_replica(*key)) {
             let digest = Fingerprint::of(&cell.versions);

@@ -50,8 +50,10 @@ impl Server {
             return ctx.out.send_now(Address::Client(client), refuse(Answer::Strange));
         }
         self.chord.next_id += 1;
-        let (id, now) = (self.chord.next_id, ctx.now.monotonic);
-        let (client, phase) = (Some((client, attempt)), QuorumPhase::Lookup);
+        let id = self.chord.next_id;
+        let now = ctx.now.monotonic;
+        let client = Some((client, attempt));
+        let phase = QuorumPhase::Lookup;
         self.operations.insert(id, QuorumOperation { client, request, began: now, sent_at: now, phase });
         self.tick(ctx);
         if here || self.is_replica(request.key) {
@@ -97,7 +99,8 @@ impl Server {
     /// Contacts the replicas that have not responded, and optionally their stand-ins.
     fn query_replicas(&mut self, ctx: Ctx, id: u64, use_stand_ins: bool) {
         let Some(operation) = self.operations.get(&id) else { return };
-        let (key, settings) = (operation.request.key, &self.chord.settings);
+        let key = operation.request.key;
+        let settings = &self.chord.settings;
         let sloppy = settings.sloppy || settings.has(PlantedBug::HintsCount);
         let order = self.chord.circle.clockwise_from(Circle::key_position(key), 2 * settings.n);
         let (replicas, others) = order.split_at(settings.n.min(order.len()));
@@ -165,7 +168,8 @@ impl Server {
 
     /// Writes a new version that descends from `context`.
     fn write(&mut self, ctx: Ctx, id: u64, request: Request, context: VersionVector) {
-        let (me, mut clock) = (self.chord.me, context);
+        let me = self.chord.me;
+        let mut clock = context;
         if !self.chord.settings.has(PlantedBug::WallClock) {
             let last_count = if self.chord.settings.has(PlantedBug::CounterRestarts) { 0 } else { clock.get(me) };
             self.count = self.count.max(last_count) + 1;
@@ -216,7 +220,8 @@ impl Server {
     /// Resends requests, adds stand-ins for slow replicas, and times out operations.
     pub(crate) fn on_tick(&mut self, ctx: Ctx) {
         self.ticking = false;
-        let (now, settings) = (ctx.now.monotonic, self.chord.settings.clone());
+        let now = ctx.now.monotonic;
+        let settings = self.chord.settings.clone();
         for id in self.operations.keys().copied().collect::<Vec<_>>() {
             let Some(operation) = self.operations.get_mut(&id) else { continue };
             let is_slow = now.since(operation.began) >= settings.slow;

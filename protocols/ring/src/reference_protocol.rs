@@ -25,7 +25,8 @@ impl ReferenceProtocol for RingKv {
     fn knobs(rng: &mut Rng, nodes: usize) -> Parameters {
         let n = nodes.min(3) as u64;
         let w = if rng.chance(0.3) { rng.within(n / 2 + 1..=n) } else { n / 2 + 1 };
-        let (r, w) = ((n + 1 - w).to_string(), w.to_string());
+        let r = (n + 1 - w).to_string();
+        let w = w.to_string();
         let tries = ["2", "3", "3"][rng.below(3) as usize];
         let successors = if rng.chance(0.5) { 1 } else { Settings::new(nodes).successors }.to_string();
         parameters(&[("r", &r), ("w", &w), ("tries", tries), ("successors", &successors)])

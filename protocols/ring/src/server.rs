@@ -97,11 +97,14 @@ impl Actor for Server {
 
     fn observe(&self) -> Observation {
         let (role, epoch) = self.standing();
-        let (mut keys, mut owed) = (0, 0);
+        let mut keys = 0;
+        let mut owed = 0;
         for (_, cell) in self.store.cells(0) {
-            (keys, owed) = (keys + 1, owed + cell.owed.len() as u64);
+            keys += 1;
+            owed += cell.owed.len() as u64;
         }
-        let (lookups, hops) = (self.chord.found, self.chord.hops);
+        let lookups = self.chord.found;
+        let hops = self.chord.hops;
         let gauges = vec![
             ("keys", keys),
             ("kept_for_others", owed),
@@ -208,9 +211,10 @@ impl Server {
             Message::Seen { id, versions } => self.on_read_reply(ctx, from, id, versions),
             Message::Keep { id, key, versions, home } => {
                 self.store.merge(ctx, key, &versions, home, false);
-                match self.chord.settings.has(PlantedBug::KeptBeforeDisk) {
-                    true => self.send_now(ctx, from, Message::Kept { id }),
-                    false => self.send_durable(ctx, from, Message::Kept { id }),
+                if self.chord.settings.has(PlantedBug::KeptBeforeDisk) {
+                    self.send_now(ctx, from, Message::Kept { id })
+                } else {
+                    self.send_durable(ctx, from, Message::Kept { id })
                 }
             }
             Message::Kept { id } => self.on_write_ack(ctx, from, id),
@@ -248,14 +252,16 @@ impl Server {
         let handoffs: Vec<(NodeId, Message)> = hints.take(KEYS_PER_BATCH).map(to_handoff).collect();
         handoffs.into_iter().for_each(|(home, message)| self.send_durable(ctx, home, message));
 
-        let (chord, n) = (&self.chord, self.chord.settings.n);
+        let chord = &self.chord;
+        let n = self.chord.settings.n;
         let next = chord.circle.position(chord.me).wrapping_add(1);
         let peers: Vec<NodeId> =
             chord.circle.clockwise_from(next, n - 1).iter().copied().filter(|node| *node != chord.me).collect();
         let Some(peer) = peers.get(self.turn % peers.len().max(1)).copied() else { return };
         let batch = self.store.cells(self.cursor).take(KEYS_PER_BATCH);
         let cells: Vec<(u32, u64)> = batch.map(|(key, cell)| (key, Fingerprint::of(&cell.versions))).collect();
-        let (first, last) = (self.cursor, cells.get(KEYS_PER_BATCH - 1).map_or(u32::MAX, |(key, _)| *key));
+        let first = self.cursor;
+        let last = cells.get(KEYS_PER_BATCH - 1).map_or(u32::MAX, |(key, _)| *key);
         let sums = cells.into_iter().filter(|(key, _)| self.shares(*key, peer)).collect();
         self.turn += 1;
         if self.turn.is_multiple_of(peers.len()) {
@@ -306,17 +312,19 @@ impl Server {
 
     /// Sends a message once all writes so far are durable.
     fn send_durable(&mut self, ctx: Ctx, to: NodeId, message: Message) {
-        match to == self.chord.me {
-            true => self.self_messages.push_back((ctx.out.barrier(), message)),
-            false => ctx.out.send(Address::Node(to), message),
+        if to == self.chord.me {
+            self.self_messages.push_back((ctx.out.barrier(), message))
+        } else {
+            ctx.out.send(Address::Node(to), message)
         }
     }
 
     /// Sends a message that promises nothing, without waiting for the disk.
     pub(crate) fn send_now(&mut self, ctx: Ctx, to: NodeId, message: Message) {
-        match to == self.chord.me {
-            true => self.self_messages.push_back((Barrier::NONE, message)),
-            false => ctx.out.send_now(Address::Node(to), message),
+        if to == self.chord.me {
+            self.self_messages.push_back((Barrier::NONE, message))
+        } else {
+            ctx.out.send_now(Address::Node(to), message)
         }
     }
 

@@ -77,9 +77,10 @@ impl Store {
         overwrite: bool,
     ) -> bool {
         let cell = self.cells.entry(key).or_default();
-        let mut changed = match overwrite {
-            true => std::mem::replace(&mut cell.versions, versions.clone()) != *versions,
-            false => cell.versions.merge(versions),
+        let mut changed = if overwrite {
+            std::mem::replace(&mut cell.versions, versions.clone()) != *versions
+        } else {
+            cell.versions.merge(versions)
         };
         if let Some(home) = home.filter(|home| !cell.owed.contains(home)) {
             cell.owed.push(home);
@@ -129,7 +130,8 @@ fn encode(key: u32, cell: &Cell, buffer: &mut Vec<u8>) {
 }
 
 fn decode(reader: &mut Reader<'_>) -> Result<(u32, Cell), DecodeError> {
-    let (key, count) = (reader.small("key")?, reader.number()?);
+    let key = reader.small("key")?;
+    let count = reader.number()?;
     let owed = (0..count).map(|_| reader.small("node").map(NodeId)).collect::<Result<_, _>>()?;
     Ok((key, Cell { owed, versions: reader.read()? }))
 }

@@ -57,7 +57,9 @@ mod tests {
 
     #[test]
     fn every_message_survives_the_wire_and_corrupted_ones_never_panic() {
-        let (id, key, node) = (u64::MAX, u32::MAX, NodeId(300));
+        let id = u64::MAX;
+        let key = u32::MAX;
+        let node = NodeId(300);
         let mut clock = VersionVector::single(NodeId(4), 1 << 33);
         let value = Bytes::from_static(b"12345678..");
         let mut versions = Versions::one(Version { clock: clock.clone(), value: value.clone() });

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use check_consistency::model::{self, Model};
-use check_types::{Options, Verdict};
+use check::consistency::model::{self, Model};
+use history::verdicts::{Options, Verdict};
 use history::{ErrorKind, Function, History, Origin, Outcome};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
@@ -38,7 +38,7 @@ impl KeyChecker {
     #[new]
     fn new(model: &str, settings: BTreeMap<String, String>) -> PyResult<KeyChecker> {
         let model = Model::find(model).ok_or_else(|| PyValueError::new_err(format!("there is no model `{model}`")))?;
-        let staleness = check_consistency::bound(&settings).map_err(PyValueError::new_err)?;
+        let staleness = check::consistency::bound(&settings).map_err(PyValueError::new_err)?;
         let initial = settings.get("initial").cloned();
         Ok(KeyChecker { model, options: Options { staleness, initial, recheck: true, ..Options::default() } })
     }

@@ -20,10 +20,7 @@ type Column<'py> = (&'static str, Bound<'py, PyBytes>, Option<Vec<String>>);
 /// Returns the columns, and whether the operations are those of registers.
 #[pyfunction]
 pub fn read_columns(python: Python<'_>, path: PathBuf) -> PyResult<(Vec<Column<'_>>, bool)> {
-    let (history, of_registers) = open(&path).map_err(|error| match error.is_missing() {
-        true => PyFileNotFoundError::new_err(error.to_string()),
-        false => PyValueError::new_err(error.to_string()),
-    })?;
+    let (history, of_registers) = open(&path).map_err(|error| if error.is_missing() { PyFileNotFoundError::new_err(error.to_string()) } else { PyValueError::new_err(error.to_string()) })?;
     let refuse = |reason: &str| Err(PyValueError::new_err(format!("{}: {reason}", path.display())));
     if !history.has_real_time() {
         return refuse("the history records no times, only the order of each process, which rows do not keep");
@@ -95,7 +92,8 @@ impl<'py> Table<'_, 'py> {
         field: impl Fn(&Operation) -> Option<T>,
         show: impl Fn(T) -> String,
     ) -> Column<'py> {
-        let (mut positions, mut dictionary) = (BTreeMap::new(), Vec::new());
+        let mut positions = BTreeMap::new();
+let mut dictionary = Vec::new();
         let (_, bytes, _) = self.numbers(name, |op| {
             let Some(value) = field(op) else { return NIL };
             *positions.entry(value).or_insert_with(|| {

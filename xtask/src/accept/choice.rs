@@ -27,9 +27,10 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     for (name, fault) in FAULTS {
         for store in STORES {
             let runs = acceptance.folder(&format!("{store}-{}", name.replace(' ', "-")))?;
-            let faults = match fault.is_empty() {
-                true => "faults.at=[]".into(),
-                false => format!("faults.at=[{{ at='3s', lasts='3s', {fault} }}]"),
+            let faults = if fault.is_empty() {
+                "faults.at=[]".into()
+            } else {
+                format!("faults.at=[{{ at='3s', lasts='3s', {fault} }}]")
             };
             let kind = format!("system.kind={store}");
             let finished =

@@ -46,7 +46,8 @@ type Measure<'a> = &'a dyn Fn() -> Result<f64, String>;
 fn compare(acceptance: &mut Acceptance, name: &str, theirs: Measure<'_>, ours: Measure<'_>) -> Result<(), String> {
     let mut ratios = Vec::new();
     for _ in 0..acceptance.runs {
-        let (theirs, ours) = (theirs()?, ours()?);
+        let theirs = theirs()?;
+        let ours = ours()?;
         eprintln!("{name:20} {theirs:>9.1} {ours:>9.1} {:>9.2}", ours / theirs);
         ratios.push(ours / theirs);
     }
@@ -75,7 +76,8 @@ fn assize(driver: &str, port: u16, connections: &str, folder: &Path) -> Result<f
 }
 
 fn redis_benchmark(port: u16) -> Result<f64, String> {
-    let (port, each) = (port.to_string(), (REDIS_REQUESTS / 2).to_string());
+    let port = port.to_string();
+    let each = (REDIS_REQUESTS / 2).to_string();
     let mut command = Command::new("redis-benchmark");
     command.args(["-h", "127.0.0.1", "-p", &port, "-c", REDIS_CONNECTIONS, "-n", &each, "-r", KEYS]);
     let (seconds, _) = timed(command.args(["-d", "8", "-t", "set,get", "-q"]))?;

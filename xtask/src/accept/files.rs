@@ -31,7 +31,8 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
         let mut pairs = (0..acceptance.runs).map(pair).collect::<Result<Vec<(f64, f64)>, String>>()?;
         pairs.sort_by(|a, b| (a.1 / a.0).total_cmp(&(b.1 / b.0)));
         let (theirs, ours) = pairs[pairs.len() / 2];
-        let (name, ratio) = (format!("{pattern}{}", if direct { ", direct" } else { "" }), ours / theirs);
+        let name = format!("{pattern}{}", if direct { ", direct" } else { "" });
+        let ratio = ours / theirs;
         eprintln!("{name:24} {theirs:>9.1} {ours:>9.1} {ratio:>9.2}");
         acceptance.expect((ratio - 1.0).abs() <= MAX_DIFFERENCE, || format!("{name} is {ratio:.2} times fio's"));
     }

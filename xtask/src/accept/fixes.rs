@@ -74,7 +74,8 @@ fn print_result(name: &str, seed: u64, outcome: &Value) {
         Some(checker) => format!("{checker}: {}", violation["sentence"].as_str().unwrap_or_default()),
         None => "nothing was found".into(),
     };
-    let (runs, seconds) = (outcome["runs"].as_u64().unwrap_or(0), outcome["cpu_seconds"].as_f64().unwrap_or(0.0));
+    let runs = outcome["runs"].as_u64().unwrap_or(0);
+    let seconds = outcome["cpu_seconds"].as_f64().unwrap_or(0.0);
     eprintln!("{name:18} seed {seed} {runs:>5} runs {seconds:>6.1} CPU-s  {description}");
 }
 
@@ -111,7 +112,8 @@ impl ScratchCopy {
         let _ = std::fs::remove_dir_all(&library);
         copy(&self.raft_source, &library)?;
         for (file, old, new) in reverted.iter().flat_map(|fix| &fix.edits) {
-            let (path, name) = (library.join(file), reverted.map_or("", |fix| fix.name));
+            let path = library.join(file);
+            let name = reverted.map_or("", |fix| fix.name);
             let text = read(&path)?;
             match text.matches(old).count() {
                 1 => write(&path, &text.replace(old, new))?,

@@ -28,7 +28,8 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
         return Err("`python3` has no PySpark: install Java 17, and `pip install pyspark` in an active venv".into());
     }
     let folder = acceptance.folder("word-count")?;
-    let (text, plan) = (folder.join("text"), folder.join("plan.toml"));
+    let text = folder.join("text");
+    let plan = folder.join("plan.toml");
     generate(&text).map_err(|error| error_at(&text, &error))?;
     write(&plan, WORD_COUNT)?;
     let ours = FinishedRun::from_plan(&plan.to_string_lossy(), 1, &[], &folder)?;
@@ -45,7 +46,8 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     eprintln!("{:24} {:>8} {:>8}", "word count of 1 GB", "CPU s", "wall s");
     eprintln!("{:24} {cpu:>8.1} {:>8.1}", "mapreduce", number(&ours.results["latency_us"]["max"]) / 1e6);
     eprintln!("{:24} {:>8.1} {:>8.1}", "Spark, without its start", number(&spark["cpu"]), number(&spark["wall"]));
-    let (ours, theirs) = (sorted_lines(&folder.join("latest/output/job-1"))?, sorted_lines(&folder.join("spark"))?);
+    let ours = sorted_lines(&folder.join("latest/output/job-1"))?;
+    let theirs = sorted_lines(&folder.join("spark"))?;
     eprintln!("{} distinct words here, {} in Spark", ours.len(), theirs.len());
     acceptance.expect(!ours.is_empty() && ours == theirs, || "the counts differ from Spark's".into());
     Ok(())
@@ -54,11 +56,14 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
 /// Writes lines of twelve words, whose frequencies follow Zipf's law.
 fn generate(file: &Path) -> io::Result<()> {
     let spell = |rank: u64| {
-        let (code, length) = (rank.wrapping_mul(0x9e37_79b9_7f4a_7c15), 3 + rank.max(1).ilog2() / 3);
+        let code = rank.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let length = 3 + rank.max(1).ilog2() / 3;
         (0..length).map(|digit| b'a' + (code / 26u64.pow(digit) % 26) as u8).collect()
     };
     let words: Vec<Vec<u8>> = (0..=VOCABULARY as u64).map(spell).collect();
-    let (mut out, mut written, mut state) = (BufWriter::new(File::create(file)?), 0, 1u64);
+    let mut out = BufWriter::new(File::create(file)?);
+    let mut written = 0;
+    let mut state = 1u64;
     while written < TEXT_BYTES {
         for separator in b"           \n" {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);

@@ -1,4 +1,4 @@
-//! Runs the plans of etcd and of `products/`, compares each result with the one that its head comment
+//! Runs the plans of etcd and of `plans/products/`, compares each result with the one that its head comment
 //! announces, and writes the table of `docs/measurements/products.md`.
 
 use std::collections::BTreeMap;
@@ -62,7 +62,8 @@ enum Expected {
 /// Runs all products, or those that are named (`accept products/nats`). A plan that must be valid
 /// runs `--times` times, and the table has its first run.
 pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
-    let (cases, parts) = (cases()?, std::mem::take(&mut acceptance.parts));
+    let cases = cases()?;
+    let parts = std::mem::take(&mut acceptance.parts);
     let page = root().join(PAGE);
     let text = fs::read_to_string(&page).map_err(|error| error_at(&page, &error))?;
     let (before, rest) = text.split_once(HEADER).ok_or(format!("{PAGE} has no table"))?;
@@ -105,20 +106,21 @@ fn cases() -> Result<Vec<Case>, String> {
     ];
     // The plan `s3` has no store of its own.
     let is_product = |name: &String| name != "s3" && name != "README.md";
-    for product in sorted_names(&root().join("products"))?.into_iter().filter(is_product) {
-        let names = sorted_names(&root().join("products").join(&product))?;
+    for product in sorted_names(&root().join("plans/products"))?.into_iter().filter(is_product) {
+        let names = sorted_names(&root().join("plans/products").join(&product))?;
         let mut plans: Vec<&str> = names.iter().filter_map(|name| name.strip_suffix(".toml")).collect();
         // That plan measures speed, and has no faults that could break a model.
         plans.retain(|plan| *plan != "load");
         plans.sort_by_key(|plan| *plan != "plan");
         for plan in plans {
-            cases.push(Case::from_file(&product, plan, &format!("products/{product}/{plan}.toml"))?);
+            cases.push(Case::from_file(&product, plan, &format!("plans/products/{product}/{plan}.toml"))?);
         }
         let Some(index) = ISOLATION_SETTINGS.iter().position(|(name, _)| *name == product) else { continue };
         for (level, models) in ISOLATION_LEVELS {
             let level_setting = format!("{}={level}", ISOLATION_SETTINGS[index].1);
             let set = vec![level_setting, format!("objectives.model={}", models[index]), ISOLATION_CLIENTS.into()];
-            let (plan, setting) = (product.clone(), level.to_uppercase().replace('-', " "));
+            let plan = product.clone();
+            let setting = level.to_uppercase().replace('-', " ");
             cases.push(Case { product: product.clone(), plan, setting, set, expected: None });
         }
     }
@@ -179,7 +181,9 @@ fn run_case(case: &Case, acceptance: &mut Acceptance) -> Result<String, String> 
     let mut first_row = None;
     for seed in 1..=if case.expected == Some(Expected::Valid) { acceptance.runs } else { 1 } {
         let finished = FinishedRun::from_plan(&case.plan, seed, &set, &runs)?;
-        let (name, verdict, seconds) = (&case.plan, finished.verdict(), finished.seconds);
+        let name = &case.plan;
+        let verdict = finished.verdict();
+        let seconds = finished.seconds;
         eprintln!("{name:32} seed {seed} {verdict:8} {seconds:>4.0} s  {} {}", set.join(" "), finished.reason());
         let is_expected = case.expected.as_ref().map_or(verdict != "unknown", |it| it.is_met(&finished.results));
         acceptance.expect(is_expected, || format!("{name} with seed {seed} is {verdict}: {}", finished.reason()));
@@ -213,7 +217,8 @@ struct ExportedHistory {
 impl ExportedHistory {
     /// Exports the latest run in `runs`.
     fn from_run(runs: &Path, results: &Value) -> Result<ExportedHistory, String> {
-        let (run, file) = (runs.join("latest"), runs.join("history.jsonl"));
+        let run = runs.join("latest");
+        let file = runs.join("history.jsonl");
         let stdout = |arguments: &[&str]| {
             assize().args(arguments).arg(&run).output().map(|it| it.stdout).map_err(|error| error_at(&run, &error))
         };

@@ -24,7 +24,8 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     }
     eprintln!("{:16} {:28} {:>9} {:>9}", "protocol", "planted", "found", "median s");
     for ((protocol, bug), seconds) in &searches {
-        let (found, median) = (seconds.iter().flatten().count(), median(seconds));
+        let found = seconds.iter().flatten().count();
+        let median = median(seconds);
         let result = median.map_or("never".into(), |median| format!("{median:.2}"));
         eprintln!("{protocol:16} {bug:28} {:>9} {result:>9}", format!("{found} of {}", seconds.len()));
         acceptance

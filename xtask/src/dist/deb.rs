@@ -15,7 +15,8 @@ pub fn build(release: &Release) -> Result<String, String> {
     fill(release, &tree)?;
     write(&tree.join("DEBIAN/control"), &control(release, architecture, size(&tree)?))?;
     set_modes(&tree)?;
-    let (from, to) = (text(&tree), text(&release.folder.join(&file)));
+    let from = text(&tree);
+    let to = text(&release.folder.join(&file));
     let time = [("SOURCE_DATE_EPOCH", release.time.as_str())];
     step("dpkg-deb", &["--root-owner-group", "--build", &from, &to], &time)?;
     fs::remove_dir_all(&tree).map_err(|error| error_at(&tree, &error))?;

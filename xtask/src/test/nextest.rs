@@ -36,7 +36,8 @@ impl Nextest {
         list.args(["nextest", "list", "--list-type=binaries-only", "--message-format=json"]).stderr(Stdio::inherit());
         write(&root().join(PROGRAMS), &crate::json_output(&mut list)?.to_string())?;
         write(&root().join(PACKAGES), &output("cargo", &["metadata", "--format-version=1", "--no-deps"], &root())?)?;
-        let (programs, packages) = (read_json(&root().join(PROGRAMS))?, read_json(&root().join(PACKAGES))?);
+        let programs = read_json(&root().join(PROGRAMS))?;
+        let packages = read_json(&root().join(PACKAGES))?;
         let mut tests = Vec::new();
         for (id, test_program) in programs["rust-binaries"].as_object().into_iter().flatten() {
             let folder =

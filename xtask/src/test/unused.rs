@@ -57,7 +57,8 @@ fn is_from(test: &Test, file: &Path, package: &Path, function: &str) -> bool {
 
 /// The functions with `#[test]`, without those that a macro names or that are for one processor.
 fn test_functions(source: &str) -> Vec<&str> {
-    let (mut functions, mut attributes) = (Vec::new(), Vec::new());
+    let mut functions = Vec::new();
+    let mut attributes = Vec::new();
     for line in source.lines().map(str::trim) {
         if line.starts_with("#[") {
             attributes.push(line);

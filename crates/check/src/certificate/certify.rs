@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use check_object::find;
-use check_report::Report;
-use check_types::{EdgeKind, Level, Options, Rule, TxnAnomaly, Variant, Verdict};
+use crate::object::find;
+use crate::report::Report;
 use history::History;
 use history::object::Objects;
 use history::txn::Transactions;
+use history::verdicts::{EdgeKind, Level, Options, Rule, TxnAnomaly, Variant, Verdict};
 use verifier::closed::{self, WitnessStatus};
 use verifier::definition::{ObjectState, Settings};
 use verifier::{Certificate, CertifiedAnomaly, HistoryRef, IndexList, Proof, ProofStatus, isolation, weaker};
@@ -24,7 +24,7 @@ pub fn certify(
     options: &Options,
 ) -> Certificate {
     let proof = subject.history().with_initial(settings, |history| match &report.verdict {
-        Verdict::Unknown { reason } => Proof::None(reason.clone()),
+        Verdict::Unknown { reason, .. } => Proof::None(reason.clone()),
         Verdict::Valid => order(history, workload, settings, report, options),
         Verdict::Invalid => contradiction(history, workload, settings, report),
     });
@@ -88,11 +88,11 @@ fn commits(subject: HistoryRef<'_>, report: &Report) -> Option<Vec<(Rule, Varian
 
 /// A linearization order also proves every model that linearizability implies.
 fn register_order(history: &History, report: &Report, options: &Options) -> Option<Vec<u32>> {
-    if report.order.is_some() || !check_types::models::implies("linearizable", report.model) {
+    if report.order.is_some() || !history::verdicts::models::implies("linearizable", report.model) {
         return report.order.clone();
     }
     let options = Options { certificate: true, own_run: false, ..options.clone() };
-    check_register::linearizable(history, &options).order.or_else(|| check_consistency::order(history, report.model))
+    crate::register::linearizable(history, &options).order.or_else(|| crate::consistency::order(history, report.model))
 }
 
 fn contradiction(subject: HistoryRef<'_>, workload: &str, settings: &Settings, report: &Report) -> Proof {
@@ -103,7 +103,8 @@ fn contradiction(subject: HistoryRef<'_>, workload: &str, settings: &Settings, r
             report.anomalies.iter().map(|anomaly| &anomaly.indices).find(is_confirmed).cloned()
         }
         HistoryRef::Registers(history) => {
-            let (columns, keys) = (&history.operations, &history.operations.key);
+            let columns = &history.operations;
+            let keys = &history.operations.key;
             let status = |witness: &[u32]| closed::registers(columns, witness);
             let same_key =
                 |i: u32| (0..keys.len() as u32).filter(|at| keys[*at as usize] == keys[i as usize]).collect();

@@ -137,7 +137,9 @@ fn counters(operations: &[EventPair<'_>]) -> Option<Vec<Loss>> {
             return None;
         }
         if found < range.low && writes > lost.get(&key(read)).map_or(0, |loss| loss.writes) {
-            let (key, low, node) = (key(read), range.low, node(read));
+            let key = key(read);
+            let low = range.low;
+            let node = node(read);
             let description =
                 format!("key {key}: additions of {low} were acknowledged, but the final read{node} found {found}");
             lost.insert(key, Loss { writes, description });
@@ -201,7 +203,8 @@ impl Range {
             Outcome::Info => (amount.min(0), amount.max(0)),
             Outcome::Fail => return,
         };
-        (self.low, self.high) = (self.low.saturating_add(low), self.high.saturating_add(high));
+        self.low = self.low.saturating_add(low);
+        self.high = self.high.saturating_add(high);
         self.largest = self.largest.max(amount.unsigned_abs());
         self.has_negative |= amount < 0;
     }
@@ -224,7 +227,8 @@ fn queues(operations: &[EventPair<'_>]) -> Option<Vec<Loss>> {
     }
     let mut queues: Keyed<Queue> = Keyed::new();
     for operation in operations {
-        let (queue, value) = (queues.entry(key(operation)).or_default(), operation.value());
+        let queue = queues.entry(key(operation)).or_default();
+        let value = operation.value();
         match (operation.function(), operation.outcome) {
             ("enqueue", Outcome::Ok) => queue.enqueued.extend(operation.invoke.value().integer()),
             ("dequeue", Outcome::Ok) => queue.received.extend(value.integer()),
@@ -349,7 +353,9 @@ mod tests {
             let (phase, line) = line.strip_prefix("final ").map_or(("load", *line), |line| ("final", line));
             let words: Vec<&str> = line.split(' ').collect();
             let common = format!(r#""process":{at},"f":"{}","phase":"{phase}""#, words[1]);
-            let (outcome, argument, result) = (words[0], words[2], words[words.len() - 1]);
+            let outcome = words[0];
+            let argument = words[2];
+            let result = words[words.len() - 1];
             format!(
                 "{{\"type\":\"invoke\",{common},\"value\":{argument}}}\n{{\"type\":\"{outcome}\",{common},\"value\":{result}}}\n"
             )

@@ -5,9 +5,9 @@
 //! - `found`: those that failed, each with `kind`, `location`, the lines of its `explanation`, and the
 //!   `n` of its `requests`. Its `facts` are for the summary of a run.
 
-use check_report::Report;
-use check_types::{AnomalyType, RequestFacts, WrongField};
+use crate::report::Report;
 use history::event::{Events, Value};
+use history::verdicts::{AnomalyType, RequestFacts, WrongField};
 
 use super::timed::{self, TimedOperation, Violation};
 use super::{CheckError, CheckRequest, Workload};

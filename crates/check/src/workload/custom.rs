@@ -1,4 +1,4 @@
-//! The entry of the workload `custom`. Only the user's own model can check its histories: see `checkers/custom`.
+//! The entry of the workload `custom`. Only the user's own model can check its histories: see `crates/check/src/custom`.
 
 use super::{CheckError, Workload};
 

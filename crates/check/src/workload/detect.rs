@@ -1,7 +1,7 @@
 //! Infers the workload of an imported history when `--workload` is not given, and checks the
 //! history.
 
-use check_report::Report;
+use crate::report::Report;
 use history::import::Import;
 
 use super::{CheckError, CheckRequest, Interpretation, WORKLOADS, Workload, interpretations};

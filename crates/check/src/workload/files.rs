@@ -7,10 +7,10 @@
 
 use std::collections::BTreeMap;
 
+use crate::report::Report;
 use base::Time;
-use check_report::Report;
-use check_types::AnomalyType;
 use history::event::{Events, Value};
+use history::verdicts::AnomalyType;
 use history::{Outcome, Phase};
 
 use super::timed::{self, TimedOperation, Violation};
@@ -187,8 +187,8 @@ fn written(write: Operation<'_>) -> (Operation<'_>, String) {
 #[cfg(test)]
 mod tests {
     use base::mix;
-    use check_types::Verdict;
     use history::import::{self, Format};
+    use history::verdicts::Verdict;
 
     use super::*;
 
@@ -245,7 +245,8 @@ mod tests {
                 (sent, Some(sent + 10 + draw(3 * n + 1, 4) * 100).filter(|_| n == 0 || draw(3 * n + 2, 8) > 0), version)
             };
             let writes: Vec<Span> = (1..=1 + draw(90, 4)).map(|n| span(n, n as i64)).collect();
-            let (read, how) = (span(0, draw(91, 7) as i64 - 2), ["overwrite", "rename"][draw(92, 2) as usize]);
+            let read = span(0, draw(91, 7) as i64 - 2);
+            let how = ["overwrite", "rename"][draw(92, 2) as usize];
             let write = |(n, write): (usize, &Span)| {
                 line(n + 1, "write", *write, &format!(r#","how":"{how}","version":{}"#, write.2))
             };

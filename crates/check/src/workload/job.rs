@@ -3,11 +3,11 @@
 //! A difference counts against the system only if the final job, which runs without faults like the
 //! baseline, has none. Otherwise the job may just not be deterministic.
 
+use crate::report::Report;
 use base::units::show_count;
-use check_report::Report;
-use check_types::AnomalyType;
 use history::Phase;
 use history::event::{Events, Value};
+use history::verdicts::AnomalyType;
 
 use super::timed::{self, TimedOperation, Violation};
 use super::{CheckError, CheckRequest, Workload};

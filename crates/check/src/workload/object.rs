@@ -1,7 +1,7 @@
 //! The workloads of queues, stacks, sets, counters, locks, banks and logs, and their [`Object`]s.
 
-use check_object::{self as object, Findings, Object, check_object, conclude};
-use check_report::Report;
+use crate::object::{self as object, Findings, Object, check_object, conclude};
+use crate::report::Report;
 use history::event::Events;
 use history::object::{ObjectAction, Objects, from_events};
 

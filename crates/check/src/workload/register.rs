@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use check_consistency::bound;
-use check_consistency::model::{LINEARIZABLE, Model, NAMES, check};
-use check_report::Report;
-use check_types::Options;
+use crate::consistency::bound;
+use crate::consistency::model::{LINEARIZABLE, Model, NAMES, check};
+use crate::report::Report;
 use history::History;
 use history::event::{Event, Events};
 use history::register::{from_events_with, is_keyed};
+use history::verdicts::Options;
 
 use super::{CheckError, CheckRequest, INITIAL_SETTING, Workload, observed, unread};
 

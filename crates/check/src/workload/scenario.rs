@@ -4,10 +4,10 @@
 //! Each step (`visit`, `submit`) declares the operations that it `means`. `ledger` checks accounts
 //! and stock; `others` passes the operations on any other object to that object's checker.
 
-use check_report::{Anomaly, Report};
-use check_types::{AnomalyLocation, AnomalyType, Verdict};
+use crate::report::{Anomaly, Report};
 use history::Outcome;
 use history::event::Events;
+use history::verdicts::{AnomalyLocation, AnomalyType, Verdict};
 
 use super::{CheckError, CheckRequest, Workload};
 
@@ -90,7 +90,7 @@ fn unexpected(steps: &[Step]) -> Vec<Anomaly> {
 fn with_witness(anomaly: Anomaly, steps: &[&Step]) -> Anomaly {
     let bars: Vec<_> = steps.iter().map(|step| step.bar()).collect();
     Anomaly {
-        drawing: Some(check_report::picture::draw(&anomaly.title, &bars, &[])),
+        drawing: Some(crate::report::picture::draw(&anomaly.title, &bars, &[])),
         indices: steps.iter().map(|step| step.index).collect(),
         ..anomaly
     }

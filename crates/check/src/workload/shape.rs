@@ -103,7 +103,8 @@ impl Shape {
         }
         let operations = events.operations()?;
         for operation in operations.iter().filter(|it| it.function() == function && it.outcome != Outcome::Fail) {
-            let (invoked, completed) = (argument(operation.invoke.value()), argument(operation.value()));
+            let invoked = argument(operation.invoke.value());
+            let completed = argument(operation.value());
             // A client may choose a number after its invocation was recorded.
             let is_chosen_late = invoked.is_nil() && completed.integer().is_some();
             if !is_valid(invoked) && !is_chosen_late {

@@ -1,10 +1,10 @@
 //! Operations with their times, and anomalies that show them, for the checkers of files and jobs.
 
+use crate::report::picture::{self, Bar};
+use crate::report::{Anomaly, Report};
 use base::Time;
-use check_report::picture::{self, Bar};
-use check_report::{Anomaly, Report};
-use check_types::{AnomalyFacts, AnomalyLocation, AnomalyType, Verdict};
 use history::event::{EventError, EventPair, Events, Value};
+use history::verdicts::{AnomalyFacts, AnomalyLocation, AnomalyType, Verdict};
 use history::{Outcome, Phase};
 
 use super::CheckRequest;

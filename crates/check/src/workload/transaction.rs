@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use check_report::Report;
-use check_report::initial::suggest_initial_of_transactions;
-use check_txn::check_transactions_with;
-use check_types::{Verdict, level};
+use crate::report::Report;
+use crate::report::initial::suggest_initial_of_transactions;
+use crate::txn::check_transactions_with;
 use history::event::Events;
 use history::txn::{Transactions, from_events};
+use history::verdicts::{Verdict, level};
 
 use super::{CheckError, CheckRequest, INITIAL_SETTING, Workload, observed, unread};
 

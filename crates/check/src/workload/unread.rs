@@ -83,9 +83,11 @@ pub(super) fn objects(history: &Objects, object: &str) -> Option<String> {
 /// A log of which no poll returned anything, although one began after an acknowledged send. Polls
 /// may lag without bound, so that proves no loss; but a system that keeps nothing looks the same.
 fn logs(history: &Objects) -> Option<String> {
-    let (mut first_send, mut seen) = (BTreeMap::new(), BTreeSet::new());
+    let mut first_send = BTreeMap::new();
+    let mut seen = BTreeSet::new();
     // The last assignment of each process, and the last poll under each. Without one, a poll may return any log.
-    let (mut assignments, mut last_polls) = (BTreeMap::new(), BTreeMap::new());
+    let mut assignments = BTreeMap::new();
+    let mut last_polls = BTreeMap::new();
     for call in &history.calls {
         let list = history.list(call);
         if call.action == ObjectAction::Assign && call.is_ok() {

@@ -1,8 +1,8 @@
 //! The workload `watch`. Its histories have either `watch`, which returns bare values, or `poll`,
 //! which starts at a revision and returns revisions.
 
-use check_object::check_object;
-use check_object::watch::{self, WATCH_BY_REVISION};
+use crate::object::check_object;
+use crate::object::watch::{self, WATCH_BY_REVISION};
 use history::event::{EventError, EventPair, Events, Value};
 use history::object::{Call, NOTHING, ObjectAction, Objects, from_events};
 

@@ -31,7 +31,7 @@ fn compare(operations: &[Operation], options: &Options) -> bool {
                 assert!(!anomaly.story.is_empty());
             }
         }
-        Verdict::Unknown { reason } => panic!("undecided, {reason}:\n{}", show(operations)),
+        Verdict::Unknown { reason, .. } => panic!("undecided, {reason}:\n{}", show(operations)),
     }
     expected
 }
@@ -41,7 +41,8 @@ fn options() -> Options {
 }
 
 fn exhaust(small: Small) -> (u64, u64) {
-    let (mut valid, mut invalid) = (0, 0);
+    let mut valid = 0;
+    let mut invalid = 0;
     every_history(small, &mut |operations| {
         *if compare(operations, &options()) { &mut valid } else { &mut invalid } += 1;
     });
@@ -83,7 +84,8 @@ fn fuzz(rounds: u64) {
     ];
     for (i, mix) in mixes.into_iter().enumerate() {
         let mut rng = Rng::new(Seed(i as u64).derive("brute force"));
-        let (mut valid, mut invalid) = (0u64, 0u64);
+        let mut valid = 0u64;
+        let mut invalid = 0u64;
         for _ in 0..rounds {
             let history = random_history(&mut rng, mix);
             *if compare(&history, &options()) { &mut valid } else { &mut invalid } += 1;
@@ -209,7 +211,8 @@ fn refuse_falsely(operations: &mut [Operation]) -> bool {
 #[test]
 fn long_histories_with_failed_compare_and_sets_are_decided() {
     let mix = Mix { operations: 30_000, keys: 1, unique: true, cas: 0.6, pending: 0.01, lies: 0.0 };
-    let (mut rng, mut planted) = (Rng::new(Seed(11)), 0);
+    let mut rng = Rng::new(Seed(11));
+    let mut planted = 0;
     for round in 0..50 {
         let mut operations = random_history(&mut rng, mix);
         let options = Options { recheck: round % 2 == 0, certificate: round % 3 == 0, ..Options::default() };

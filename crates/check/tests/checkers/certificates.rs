@@ -26,7 +26,8 @@ fn histories(seed: u64, mix: Mix) -> impl Iterator<Item = (History, bool)> {
 
 #[test]
 fn no_order_proves_an_invalid_history() {
-    let (mut rng, mut accepted) = (Rng::new(Seed(1)), 0);
+    let mut rng = Rng::new(Seed(1));
+    let mut accepted = 0;
     for (history, valid) in histories(2, MIX) {
         let answered = |i: &u32| history.operations.outcome[*i as usize] != Outcome::Fail;
         for _ in 0..20 {
@@ -45,7 +46,8 @@ fn no_order_proves_an_invalid_history() {
 
 #[test]
 fn no_times_of_values_prove_an_invalid_history() {
-    let (mut rng, mut accepted) = (Rng::new(Seed(3)), 0);
+    let mut rng = Rng::new(Seed(3));
+    let mut accepted = 0;
     for (history, valid) in histories(4, MIX) {
         let columns = &history.operations;
         let instants: Vec<u64> =
@@ -104,7 +106,8 @@ fn a_few_operations_contradict_each_other_when_brute_force_says_so() {
 #[test]
 fn no_order_of_transactions_proves_an_invalid_history() {
     for lists in [true, false] {
-        let (mut rng, mut accepted) = (Rng::new(Seed(7)), 0);
+        let mut rng = Rng::new(Seed(7));
+        let mut accepted = 0;
         for round in 0..ROUNDS as u64 {
             let history = random_transactions(&mut Rng::new(Seed(8).nth(round)), Shape { lists, ..Shape::LISTS });
             let valid = serializable(&history, Keep::RealTime);
@@ -126,7 +129,9 @@ fn no_order_of_transactions_proves_an_invalid_history() {
 
 #[test]
 fn an_edge_that_the_history_does_not_show_is_refused() {
-    let (mut explained, mut searched, mut refused) = (0, 0, 0);
+    let mut explained = 0;
+    let mut searched = 0;
+    let mut refused = 0;
     for round in 0..ROUNDS as u64 {
         let history = random_transactions(&mut Rng::new(Seed(9).nth(round)), Shape::LISTS);
         let report = check_transactions(&history);

@@ -57,7 +57,8 @@ fn forged(rng: &mut Rng, certificate: &Certificate, operations: usize) -> Certif
         _ => (0..operations as u32).collect(),
     };
     for _ in 0..rng.within(0..=3) {
-        let (a, b) = (rng.below(all.len().max(1) as u64) as usize, rng.below(all.len().max(1) as u64) as usize);
+        let a = rng.below(all.len().max(1) as u64) as usize;
+        let b = rng.below(all.len().max(1) as u64) as usize;
         match rng.below(4) {
             0 if a < all.len() => _ = all.remove(a),
             1 => all.push(rng.below(count) as u32),
@@ -80,7 +81,8 @@ struct Share {
 impl Share {
     fn note(&mut self, verdict: &Verdict, proven: bool) {
         let (some, all) = if *verdict == Verdict::Valid { &mut self.valid } else { &mut self.invalid };
-        (*some, *all) = (*some + u32::from(proven), *all + 1);
+        *some += u32::from(proven);
+        *all += 1;
     }
 
     /// At least these shares, in percent.
@@ -94,7 +96,8 @@ impl Share {
 fn registers_are_proven_both_ways() {
     let base = Mix { operations: 6, keys: 1, unique: true, cas: 0.3, pending: 0.2, lies: 0.3 };
     for mix in [base, Mix { unique: false, ..base }, Mix { keys: 2, ..base }] {
-        let (mut rng, mut share) = (Rng::new(Seed(1)), Share::default());
+        let mut rng = Rng::new(Seed(1));
+        let mut share = Share::default();
         for _ in 0..3_000 {
             let operations = random_history(&mut rng, mix);
             let valid = brute::linearizable(&operations);
@@ -131,7 +134,8 @@ fn objects_are_proven_both_ways() {
     ]);
     for (workload, object, rule, actions) in kinds {
         let checker = find_object(object);
-        let (mut rng, mut share) = (Rng::new(Seed(2).derive(object)), Share::default());
+        let mut rng = Rng::new(Seed(2).derive(object));
+        let mut share = Share::default();
         let base =
             ObjectMix { rule, actions, operations: 8, unique: true, pending: 0.2, lies: 0.15, sequential: false };
         for mix in [base, ObjectMix { unique: false, ..base }, ObjectMix { sequential: true, operations: 10, ..base }] {
@@ -166,7 +170,9 @@ fn no_anomaly_is_proven_in_many_histories() {
 
 fn prove_levels(rounds: u64) {
     for lists in [true, false] {
-        let (mut share, mut levels, mut weaker) = (Share::default(), (0, 0), (0, 0));
+        let mut share = Share::default();
+        let mut levels = (0, 0);
+        let mut weaker = (0, 0);
         for round in 0..rounds {
             let history = random_transactions(&mut Rng::new(Seed(3).nth(round)), Shape { lists, ..Shape::LISTS });
             let found = check_transactions_with(&history, &options());
@@ -218,7 +224,8 @@ fn recorded(file: &str, workload: &str, model: &str) -> Option<(Subject, Certifi
 fn recorded_histories_are_certified() {
     let table = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../corpus/histories/QUESTIONS.tsv");
     let text = std::fs::read_to_string(table).expect("the table is there");
-    let (mut proven, mut unproven) = (0, Vec::new());
+    let mut proven = 0;
+    let mut unproven = Vec::new();
     for line in text.lines().skip(1) {
         let fields: Vec<&str> = line.split('\t').collect();
         let [file, workload, model, "", _] = fields[..] else { continue };

@@ -19,7 +19,8 @@ fn recorded(rng: &mut Rng, keys: u64) -> History {
             op.completion.error = ErrorKind::Abandoned;
         }
         if op.completion.outcome == Outcome::Fail && op.completion.error == ErrorKind::Other && rng.chance(0.5) {
-            (op.completion.error, op.done) = (ErrorKind::NeverSent, Time::MAX);
+            op.completion.error = ErrorKind::NeverSent;
+            op.done = Time::MAX;
         }
     }
     History::from_operations(operations)

@@ -57,7 +57,8 @@ pub fn decided(verdict: &Verdict) -> Option<bool> {
 /// One line per operation.
 pub fn show(operations: &[Operation]) -> String {
     let line = |op: &Operation| {
-        let (sent, done) = (op.sent.0, op.done.0 as i64);
+        let sent = op.sent.0;
+        let done = op.done.0 as i64;
         format!("{} [{sent}, {done}] key {}: {}\n", op.process, op.request.key, explain::describe(op))
     };
     operations.iter().map(line).collect()

@@ -16,10 +16,12 @@ fn random(rng: &mut Rng, rule: Rule, ask: fn(&mut Rng) -> (Call, Vec<i64>)) -> O
     for i in 0..rng.within(2..=8) {
         let at = i * 3 + 10;
         let (mut call, mut list) = ask(rng);
-        (call.invoked, call.completed) = (at - rng.within(0..=8), at + rng.within(0..=8));
+        call.invoked = at - rng.within(0..=8);
+        call.completed = at + rng.within(0..=8);
         answer(&mut contents, &mut call, &mut list, rule);
         if rng.chance(0.2) {
-            (call.outcome, call.result) = (Outcome::Info, NOTHING);
+            call.outcome = Outcome::Info;
+            call.result = NOTHING;
             list.chunks_mut(3).filter(|access| access[0] == 0).for_each(|access| access[2] = NOTHING);
         } else if rng.chance(0.15) {
             call.completed += rng.within(0..=6);
@@ -58,7 +60,8 @@ fn answer(contents: &mut Contents, call: &mut Call, list: &mut [i64], rule: Rule
 fn agrees(name: &str, rule: Rule, ask: fn(&mut Rng) -> (Call, Vec<i64>)) {
     let checker = find_object(name);
     let mut rng = Rng::new(Seed(1).derive(name));
-    let (mut valid, mut invalid) = (0, 0);
+    let mut valid = 0;
+    let mut invalid = 0;
     for _ in sample(USUAL_ROUNDS, 1) {
         let history = random(&mut rng, rule, ask);
         let expected = brute::linearizable(&history, rule);
@@ -133,7 +136,8 @@ fn reversed(history: &Objects) -> bool {
 fn comments_agree() {
     let checker = find_object("comments");
     let mut rng = Rng::new(Seed(7));
-    let (mut valid, mut invalid) = (0, 0);
+    let mut valid = 0;
+    let mut invalid = 0;
     for _ in sample(USUAL_ROUNDS, 1) {
         let mut history = Objects::default();
         for row in 1..=rng.within(2..=6) {

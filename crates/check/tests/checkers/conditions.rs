@@ -44,7 +44,9 @@ fn the_bounds_of_a_counter_agree() {
 fn agrees(name: &str, rule: Rule, definition: fn(&Objects) -> Option<bool>) {
     let checker = find_object(name);
     let mut rng = Rng::new(Seed(0).derive(name));
-    let (mut valid, mut invalid, mut unknown) = (0, 0, 0);
+    let mut valid = 0;
+    let mut invalid = 0;
+    let mut unknown = 0;
     for round in sample(USUAL_ROUNDS, 1) {
         let unique = round % 2 == 0;
         let actions = ADD_AND_READ;

@@ -107,7 +107,8 @@ fn mixes() -> [Sessions; 7] {
 fn fuzz(pair: Pair) {
     for (i, mix) in mixes().into_iter().enumerate() {
         let mut rng = Rng::new(Seed(i as u64).derive("consistency"));
-        let (mut valid, mut invalid) = (0u64, 0u64);
+        let mut valid = 0u64;
+        let mut invalid = 0u64;
         for _ in sample(21_000, mixes().len()) {
             let history = random_sessions(&mut rng, mix);
             *if compare(pair, &history) { &mut valid } else { &mut invalid } += 1;
@@ -143,7 +144,9 @@ fn agrees_on_histories_with_deletes() {
 #[test]
 fn no_witness_is_proven_against_what_holds() {
     for (name, brute) in PAIRS[1..].iter().copied() {
-        let (mut proven, mut whole, mut broken) = (0u32, 0u32, 0u32);
+        let mut proven = 0u32;
+        let mut whole = 0u32;
+        let mut broken = 0u32;
         for (i, mix) in mixes().into_iter().enumerate() {
             let mut rng = Rng::new(Seed(i as u64).derive("witnesses"));
             for _ in 0..600 {
@@ -164,7 +167,8 @@ fn no_witness_is_proven_against_what_holds() {
                     );
                     proven += u32::from(shown);
                     let clear = complete && !holds && i < 4;
-                    (whole, broken) = (whole + u32::from(shown && clear), broken + u32::from(clear));
+                    whole += u32::from(shown && clear);
+                    broken += u32::from(clear);
                 }
             }
         }
@@ -192,7 +196,8 @@ fn changed(rng: &mut Rng, order: &[u32]) -> Vec<u32> {
     let mut order = order.to_vec();
     for _ in 0..rng.within(1..=3) {
         let places = order.len().max(1) as u64;
-        let (a, b) = (rng.below(places) as usize, rng.below(places) as usize);
+        let a = rng.below(places) as usize;
+        let b = rng.below(places) as usize;
         match rng.below(4) {
             0 if a < order.len() => _ = order.remove(a),
             _ if a < order.len() => order.swap(a, b),
@@ -208,7 +213,8 @@ fn changed(rng: &mut Rng, order: &[u32]) -> Vec<u32> {
 #[ignore = "slow: cargo xtask test"]
 fn no_order_is_proven_of_what_does_not_hold() {
     let options = Options { certificate: true, ..Options::default() };
-    let (mut proven, mut valid) = (vec![0u32; PAIRS.len()], vec![0u32; PAIRS.len()]);
+    let mut proven = vec![0u32; PAIRS.len()];
+    let mut valid = vec![0u32; PAIRS.len()];
     let mut accepted = 0;
     // Replicas that hardly talk keep weak models only.
     let apart = [1, 2].map(|keys| Sessions { keys, delivery: 0.1, lies: 0.1, reads: 0.65, ..BASE });
@@ -259,7 +265,9 @@ fn proofs_and_checkers_agree_on_longer_histories() {
     let options = Options { certificate: true, ..Options::default() };
     let long = Sessions { operations: 60, processes: 5, keys: 3, reads: 0.7, lies: 0.01, ..BASE };
     let mixes = [long, Sessions { pending: 0.1, delivery: 0.7, ..long }, Sessions { in_order: true, cas: 0.1, ..long }];
-    let (mut proven, mut refused, mut lacking) = (0, 0, 0);
+    let mut proven = 0;
+    let mut refused = 0;
+    let mut lacking = 0;
     for (i, mix) in mixes.into_iter().enumerate() {
         let mut rng = Rng::new(Seed(i as u64).derive("longer"));
         for _ in 0..600 {
@@ -344,7 +352,8 @@ fn staleness_is_the_least_slack_of_reads() {
     let model = find_model("bounded-staleness");
     let slow = Sessions { keys: 1, pending: 0.1, delivery: 0.2, ..BASE };
     let mixes = [Sessions { lies: 0.0, ..BASE }, slow, Sessions { cas: 0.4, ..slow }];
-    let (mut compared, mut stale) = (0, 0);
+    let mut compared = 0;
+    let mut stale = 0;
     for (i, mix) in mixes.into_iter().enumerate() {
         let mut rng = Rng::new(Seed(i as u64).derive("staleness"));
         for _ in sample(15_000, mixes.len()) {
@@ -385,10 +394,12 @@ fn two_atomic(operations: &[Operation]) -> bool {
     fn fits(left: &[&Part], (latest, before): (u64, u64)) -> bool {
         let first = left.iter().map(|part| part.done).min().unwrap_or(u64::MAX);
         let next = |at: usize| {
-            let (part, rest) = (left[at], [&left[..at], &left[at + 1..]].concat());
-            match part.writes {
-                true => fits(&rest, (part.value, latest)),
-                false => [latest, before].contains(&part.value) && fits(&rest, (latest, before)),
+            let part = left[at];
+            let rest = [&left[..at], &left[at + 1..]].concat();
+            if part.writes {
+                fits(&rest, (part.value, latest))
+            } else {
+                [latest, before].contains(&part.value) && fits(&rest, (latest, before))
             }
         };
         left.iter().all(|part| part.done == u64::MAX) || (0..left.len()).filter(|at| left[*at].sent <= first).any(next)
@@ -419,7 +430,8 @@ fn two_atomicity_is_what_brute_force_says() {
     let mixes = [BASE, slow, Sessions { pending: 0.2, ..slow }, Sessions { cas: 0.3, pending: 0.1, ..slow }];
     for (i, mix) in mixes.into_iter().enumerate() {
         let mut rng = Rng::new(Seed(i as u64).derive("2-atomicity"));
-        let (mut compared, mut valid) = (0, 0);
+        let mut compared = 0;
+        let mut valid = 0;
         for _ in sample(20_000, mixes.len()) {
             compared += 1;
             let operations = random_sessions(&mut rng, mix);
@@ -446,7 +458,8 @@ fn two_atomicity_is_unknown_when_the_check_is_stopped() {
     let mix = Sessions { keys: 1, operations: 9, processes: 4, delivery: 0.2, ..BASE };
     let mut rng = Rng::new(Seed(1).derive("2-atomicity"));
     let mut stale = std::iter::repeat_with(|| random_sessions(&mut rng, mix)).filter(|history| !two_atomic(history));
-    let (history, model) = (stale.next().expect("some are stale"), find_model("2-atomicity"));
+    let history = stale.next().expect("some are stale");
+    let model = find_model("2-atomicity");
     let options = Options { limit: check::Limit::new(), ..Options::default() };
     options.limit.stop("it was told to");
     let verdict = check(&History::from_operations(history), model, &options).verdict;
@@ -586,7 +599,8 @@ fn large(operations: u64) -> Vec<Operation> {
             let mut op = random_sessions(&mut rng, mix)[0];
             let key = rng.below(5) as u32;
             op.request.key = key;
-            (op.sent, op.done) = (base::Time(i * 10 + 1), base::Time(i * 10 + 5));
+            op.sent = base::Time(i * 10 + 1);
+            op.done = base::Time(i * 10 + 5);
             op.process = base::ProcessId(rng.below(30) as u32);
             op.completion = Completion::ok(NIL);
             if op.request.function.is_mutation() {

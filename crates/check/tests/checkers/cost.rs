@@ -77,7 +77,8 @@ struct Store {
 /// A history in JSON Lines, in which the bug affects about `losses` operations. With many losses,
 /// some outcomes are unknown too.
 fn history(load: Load, operations: u64, bug: Bug, losses: u64) -> String {
-    let (lists, active) = (vec![Vec::new(); KEYS], (0..KEYS).map(|key| (key, 0)).collect());
+    let lists = vec![Vec::new(); KEYS];
+    let active = (0..KEYS).map(|key| (key, 0)).collect();
     let rng = Rng::new(Seed(1).derive("cost"));
     let mut store = Store { load, rng, lists, active, log: Vec::new(), value: 0, text: String::new() };
     let mut processes: Vec<u64> = (0..10).collect();
@@ -106,7 +107,8 @@ fn history(load: Load, operations: u64, bug: Bug, losses: u64) -> String {
 
 impl Store {
     fn record(&mut self, process: u64, at: u64, call: &str, outcome: &str) {
-        let (sent, done) = (at * 1000, at * 1000 + 4500);
+        let sent = at * 1000;
+        let done = at * 1000 + 4500;
         writeln!(self.text, r#"{{"process":{process},{call},"outcome":"{outcome}","sent":{sent},"done":{done}}}"#)
             .expect("it is memory");
     }
@@ -130,7 +132,8 @@ impl Store {
         if self.load == Load::Register || self.lists[key].is_empty() || self.rng.chance(0.5) {
             return (format!(r#""f":"write","key":{key},"value":{}"#, self.write(slot, bug)), outcome);
         }
-        let (first, last) = (self.lists[key][0], self.lists[key][self.lists[key].len() - 1]);
+        let first = self.lists[key][0];
+        let last = self.lists[key][self.lists[key].len() - 1];
         if first != last && self.rng.chance(0.3) {
             let new = self.next_value();
             return (format!(r#""f":"cas","key":{key},"value":[{first},{new}],"error":"precondition-failed""#), "fail");
@@ -152,9 +155,10 @@ impl Store {
     }
 
     fn final_read(&mut self, key: usize) -> String {
-        match self.has_transactions() {
-            true => format!(r#""f":"txn","value":[["r",{key},{}]]"#, self.read(key, None)),
-            false => format!(r#""f":"read","key":{key},"value":{}"#, self.read(key, None)),
+        if self.has_transactions() {
+            format!(r#""f":"txn","value":[["r",{key},{}]]"#, self.read(key, None))
+        } else {
+            format!(r#""f":"read","key":{key},"value":{}"#, self.read(key, None))
         }
     }
 
@@ -177,7 +181,8 @@ impl Store {
     }
 
     fn write(&mut self, slot: usize, bug: Option<Bug>) -> u64 {
-        let (key, value) = (self.active[slot].0, self.next_value());
+        let key = self.active[slot].0;
+        let value = self.next_value();
         let list = &mut self.lists[key];
         let length = list.len();
         match bug {
@@ -231,7 +236,9 @@ const HANDFUL: usize = 12;
 /// Prints the rows that are `wanted`, by number and name, and returns those that cost too much or
 /// have a large counterexample.
 fn excesses(loads: &[Load], operations: u64, wanted: impl Fn(usize, &str) -> bool) -> Vec<String> {
-    let (mut excesses, mut row, mut invalid) = (Vec::new(), 0, 0);
+    let mut excesses = Vec::new();
+    let mut row = 0;
+    let mut invalid = 0;
     for &load in loads {
         let (report, valid) = measured_check(load, load.models()[0], &history(load, operations, Bug::Garbage, 0));
         assert_eq!(report.verdict, Verdict::Valid, "{load:?}");

@@ -261,7 +261,8 @@ fn the_worst_verdict_wins() {
 fn loses(drawing: &str, expected: &Expect) {
     let history = timeline(drawing);
     let explained = |lost: check::LostWrite| {
-        let (write, read) = (history.operations.get(lost.write as usize), history.operations.get(lost.read as usize));
+        let write = history.operations.get(lost.write as usize);
+        let read = history.operations.get(lost.read as usize);
         format!(
             "{} of {} by {}, final read {}\n",
             check::explain::describe(&write),

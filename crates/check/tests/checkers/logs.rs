@@ -11,7 +11,8 @@ use crate::simulated::{self, Simulation};
 /// Checks operations that are written as `process outcome function argument -> result`, in EDN. Each
 /// begins after the one before has ended, unless it has a leading `&`.
 fn check(workload: &str, operations: &[&str]) -> Report {
-    let (mut text, mut completions) = (String::new(), String::new());
+    let mut text = String::new();
+    let mut completions = String::new();
     for line in operations {
         if !line.starts_with('&') {
             text += &std::mem::take(&mut completions);
@@ -111,7 +112,8 @@ fn offsets_are_known_from_all_polls_and_from_committed_sends() {
 fn a_record_is_invisible_until_it_is_committed() {
     let own = "0 ok txn [[:send x 1] [:poll]] -> [[:send x [0 1]] [:poll {x [[0 1]]}]]";
     assert_eq!(finding("kafka", &[own]), "precommitted read");
-    let (send, poll) = ("0 ok send [[:send x 10]]", FIRST);
+    let send = "0 ok send [[:send x 10]]";
+    let poll = FIRST;
     assert_eq!(finding("kafka", &[poll, send]), "value from the future");
     assert_eq!(finding("kafka", &[poll, &format!("&{send}")]), "valid");
     assert_eq!(finding("kafka", &["0 fail send [[:send x 10]]", poll]), "aborted read");

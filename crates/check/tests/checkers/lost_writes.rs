@@ -87,7 +87,8 @@ fn registers_in_transactions_agree() {
 /// `round` compares one history, and returns whether it has a loss.
 fn compare(name: &str, round: impl Fn(&mut Rng) -> bool) {
     let mut rng = Rng::new(Seed(0).derive(name));
-    let (mut whole, mut lossy) = (0, 0);
+    let mut whole = 0;
+    let mut lossy = 0;
     for _ in sample(2_000, 1) {
         *if round(&mut rng) { &mut lossy } else { &mut whole } += 1;
     }

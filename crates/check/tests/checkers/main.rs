@@ -1,7 +1,7 @@
 //! The integration tests of all checkers, in one binary to save link time.
 
 mod brute_force;
-#[path = "../../../../checkers/txn/src/picture/card_text.rs"]
+#[path = "../../src/txn/picture/card_text.rs"]
 mod card_text;
 mod certificates;
 mod certify;

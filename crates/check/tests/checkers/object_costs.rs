@@ -68,7 +68,8 @@ fn a_broken_history_costs_little_more_than_a_valid_one() {
 
 #[test]
 fn counterexamples_are_short_when_values_repeat() {
-    let (mut invalid, mut wrong) = (0, Vec::new());
+    let mut invalid = 0;
+    let mut wrong = Vec::new();
     for workload in workloads() {
         for fault in FAULTS {
             let fault = Some((fault, 0.03));

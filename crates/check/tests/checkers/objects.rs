@@ -30,7 +30,8 @@ fn agrees(name: &str, rule: Rule, actions: &'static [ObjectAction]) {
     ];
     for (i, mix) in mixes.into_iter().enumerate() {
         let mut rng = Rng::new(Seed(i as u64).derive(name));
-        let (mut valid, mut invalid) = (0, 0);
+        let mut valid = 0;
+        let mut invalid = 0;
         for _ in sample(USUAL_ROUNDS, mixes.len()) {
             let history = random_objects(&mut rng, mix);
             *if compare(checker, rule, &history) { &mut valid } else { &mut invalid } += 1;
@@ -54,7 +55,7 @@ fn compare(checker: &Object, rule: Rule, history: &Objects) -> bool {
                 let witness = history.part(&report.anomalies[0].indices);
                 assert!(!alone(checker) || !brute::linearizable(&witness, rule), "no contradiction alone: {story:#?}");
             }
-            Verdict::Unknown { reason } => panic!("undecided, {reason}:\n{}", show(history)),
+            Verdict::Unknown { reason, .. } => panic!("undecided, {reason}:\n{}", show(history)),
         }
     }
     expected
@@ -134,7 +135,8 @@ fn locks_agree() {
 fn guarded_files_agree() {
     let checker = find_object("guarded-file");
     let mut rng = Rng::new(Seed(0).derive(checker.name));
-    let (mut valid, mut invalid) = (0, 0);
+    let mut valid = 0;
+    let mut invalid = 0;
     for round in 0..rounds() {
         let history = random_guarded(&mut rng, [0.0, 0.05, 0.2][round as usize % 3]);
         // What one holder writes at the same time has no order that anybody knows.
@@ -150,7 +152,9 @@ fn guarded_files_agree() {
 fn agrees_with<V: Into<Option<bool>>>(name: &str, brute: fn(&Objects) -> V, random: fn(&mut Rng) -> Objects) {
     let checker = find_object(name);
     let mut rng = Rng::new(Seed(0).derive(name));
-    let (mut valid, mut invalid, mut unknown) = (0, 0, 0);
+    let mut valid = 0;
+    let mut invalid = 0;
+    let mut unknown = 0;
     for _ in sample(USUAL_ROUNDS, 1) {
         let history = random(&mut rng);
         let report = check_object(&history, checker, &Options::default());
@@ -244,7 +248,8 @@ fn every(count: usize, kinds: &[(ObjectAction, i64, Option<i64>)], each: &mut dy
         }
         for (action, argument, answer) in kinds {
             let mut call = Call::new(calls.len() as u32 % 2, *action, at, at);
-            (call.argument, call.result) = (*argument, answer.unwrap_or(NOTHING));
+            call.argument = *argument;
+            call.result = answer.unwrap_or(NOTHING);
             call.outcome = if answer.is_some() { Outcome::Ok } else { Outcome::Info };
             let mut open = open.to_vec();
             if answer.is_some() {
@@ -261,7 +266,8 @@ fn every(count: usize, kinds: &[(ObjectAction, i64, Option<i64>)], each: &mut dy
 /// Every history of up to three operations, and of four when a million random ones are asked for.
 fn exhaust(name: &str, rule: Rule, kinds: &[(ObjectAction, i64, Option<i64>)]) {
     let checker = find_object(name);
-    let (mut valid, mut invalid) = (0, 0);
+    let mut valid = 0;
+    let mut invalid = 0;
     every(if rounds() > 100_000 { 4 } else { 3 }, kinds, &mut |history| {
         *if compare(checker, rule, history) { &mut valid } else { &mut invalid } += 1;
     });
@@ -323,7 +329,10 @@ fn explained(object: &str, events: &str) -> String {
     for (i, event) in events.lines().map(str::trim).filter(|line| !line.is_empty()).enumerate() {
         let mut words = event.splitn(4, ' ');
         let mut word = || words.next().unwrap_or("nil");
-        let (process, kind, function, value) = (word(), word(), word(), word());
+        let process = word();
+        let kind = word();
+        let function = word();
+        let value = word();
         let time = (i + 1) * 1_000_000;
         text += &format!("{{:process {process}, :type :{kind}, :f :{function}, :value {value}, :time {time}}}\n");
     }
@@ -453,7 +462,8 @@ fn a_read_of_a_later_write_is_found_behind_an_earlier_one() {
 
 #[test]
 fn a_read_dates_a_write_against_an_acquire() {
-    let (read, acquire) = ("2 invoke read nil\n 2 ok read", "1 invoke acquire nil\n 1 ok acquire");
+    let read = "2 invoke read nil\n 2 ok read";
+    let acquire = "1 invoke acquire nil\n 1 ok acquire";
     let during_write =
         |events: String| explained("guarded-file", &format!("0 invoke write [5 7]\n {events}\n 0 ok write [5 7]"));
     assert!(during_write(format!("{read} 7\n {acquire} 4")).starts_with("invalid\ntoken did not grow"));

@@ -52,11 +52,13 @@ fn what_is_wrong_with_a_queue_is_found() {
         calls[i].result = -7;
     });
     planted("fifo-queue", &history, &["duplicate"], |calls| {
-        let (i, j) = (nth(calls, 0, taken), nth(calls, 30, taken));
+        let i = nth(calls, 0, taken);
+        let j = nth(calls, 30, taken);
         calls[j].result = calls[i].result;
     });
     planted("fifo-queue", &history, &["out of order"], |calls| {
-        let (i, j) = (nth(calls, 0, taken), nth(calls, 30, taken));
+        let i = nth(calls, 0, taken);
+        let j = nth(calls, 30, taken);
         (calls[i].result, calls[j].result) = (calls[j].result, calls[i].result);
     });
     planted("fifo-queue", &history, &["lost value"], |calls| {
@@ -111,7 +113,8 @@ fn what_is_wrong_with_a_set_a_counter_or_a_lock_is_found() {
     assert_eq!(verdict_of("fenced-mutex", &history).0, Verdict::Valid);
     planted("fenced-mutex", &history, &["token did not grow"], |calls| {
         let acquired = |call: &Call| call.action == ObjectAction::Acquire;
-        let (i, j) = (nth(calls, 0, acquired), nth(calls, 20, acquired));
+        let i = nth(calls, 0, acquired);
+        let j = nth(calls, 20, acquired);
         calls[j].result = calls[i].result;
     });
 }
@@ -166,7 +169,9 @@ fn forget(history: &Objects, mut lost: impl FnMut(&Call) -> bool) -> Objects {
     let process = history.calls.iter().map(|call| call.process).max().unwrap_or(0);
     for (i, call) in less.calls.iter_mut().enumerate() {
         if call.outcome == Outcome::Ok && lost(call) {
-            (call.outcome, call.result, call.completed) = (Outcome::Info, NOTHING, NEVER);
+            call.outcome = Outcome::Info;
+            call.result = NOTHING;
+            call.completed = NEVER;
             call.list.len = 0;
             // An owner must stay who it is for its later releases; others go on under another name.
             if !matches!(call.action, ObjectAction::Acquire | ObjectAction::Release) {

@@ -8,7 +8,8 @@ use history::import::{self, Format};
 fn check(operations: &[(u64, u64, &str, &str)], expected: Expect) {
     let line = |(process, (sent, done, outcome, rest)): (usize, &(u64, u64, &str, &str))| {
         let (function, means) = if rest.contains("\"read\"") { ("visit", rest) } else { ("submit", rest) };
-        let (sent, done) = (sent * 1_000_000, done * 1_000_000);
+        let sent = sent * 1_000_000;
+        let done = done * 1_000_000;
         let done = if *outcome == "info" { String::new() } else { format!(",\"done\":{done}") };
         format!(
             "{{\"process\":{process},\"f\":\"{function}\",\"outcome\":\"{outcome}\",\"sent\":{sent}{done},\"value\":\

@@ -199,7 +199,8 @@ fn has_order(left: &[RandomOperation], state: i64) -> bool {
 /// Fails on a false alarm. Returns how many wrong histories were found, and how many missed.
 fn compare_with_brute_force(object: &str, functions: &[&'static str]) -> (u32, u32) {
     let mut rng = Seed(1).rng();
-    let (mut found, mut missed) = (0, 0);
+    let mut found = 0;
+    let mut missed = 0;
     for _ in 0..3000 {
         let operations = Vec::from_iter((0..6).map(|_| RandomOperation::draw(&mut rng, functions)));
         let steps = Vec::from_iter(operations.iter().map(RandomOperation::text)).join("; ");

@@ -61,10 +61,13 @@ const PROCESSES: u64 = 4;
 impl Simulation {
     /// Panics if the workload has no generator.
     pub fn run(&self, workload: &str, seed: Seed) -> Vec<Recorded> {
-        let (generate, mut rng) = (generator(workload), Rng::new(seed));
-        let (mut store, mut old) = (Store::default(), Store::default());
+        let generate = generator(workload);
+        let mut rng = Rng::new(seed);
+        let mut store = Store::default();
+        let mut old = Store::default();
         let mut postponed: VecDeque<(u64, Effect)> = VecDeque::new();
-        let (mut recorded, mut busy) = (Vec::new(), [0; PROCESSES as usize]);
+        let mut recorded = Vec::new();
+        let mut busy = [0; PROCESSES as usize];
         let drains = ["fifo-queue", "at-least-once"].contains(&workload);
         for id in 1.. {
             let is_final = id > self.operations;
@@ -203,7 +206,8 @@ struct Step {
 
 impl Step {
     fn new(function: &'static str, asked: impl ToString, answer: impl ToString) -> Step {
-        let (asked, answer) = (asked.to_string(), answer.to_string());
+        let asked = asked.to_string();
+        let answer = answer.to_string();
         Step { function, key: None, asked, answer, is_refused: false, effect: Box::new(|_| {}) }
     }
 
@@ -237,9 +241,12 @@ fn generator(workload: &str) -> fn(&Store, &mut Turn) -> Step {
         "list-append" => |store, turn| transaction(store, turn, "r", "append"),
         "kv" => strings,
         "fifo-queue" | "at-least-once" => queue,
-        "total-queue" => |store, turn| match turn.is_final {
-            true => Step::read("drain", format!("{:?}", store.items)).then(|store| store.items.clear()),
-            false => queue(store, turn),
+        "total-queue" => |store, turn| {
+            if turn.is_final {
+                Step::read("drain", format!("{:?}", store.items)).then(|store| store.items.clear())
+            } else {
+                queue(store, turn)
+            }
         },
         "stack" => stack,
         "priority-queue" => priority_queue,
@@ -289,9 +296,10 @@ fn push(value: i64) -> impl Fn(&mut Store) {
 
 fn register(store: &Store, turn: &mut Turn) -> Step {
     let key = turn.key();
-    match turn.reads() {
-        true => Step::read("read", json(store.numbers.get(&key))).on(key),
-        false => Step::write("write", turn.value).then(put(key, turn.value)).on(key),
+    if turn.reads() {
+        Step::read("read", json(store.numbers.get(&key))).on(key)
+    } else {
+        Step::write("write", turn.value).then(put(key, turn.value)).on(key)
     }
 }
 
@@ -309,7 +317,9 @@ fn cas_register(store: &Store, turn: &mut Turn) -> Step {
 
 /// A stale transaction may take some of its reads from the current state.
 fn transaction(store: &Store, turn: &mut Turn, read: &str, write: &str) -> Step {
-    let (mut asked, mut answer, mut writes) = (Vec::new(), Vec::new(), Vec::<(u64, i64)>::new());
+    let mut asked = Vec::new();
+    let mut answer = Vec::new();
+    let mut writes = Vec::<(u64, i64)>::new();
     for part in 0..turn.rng.within(1..=3) as i64 {
         let key = turn.key();
         if turn.reads() {
@@ -332,7 +342,8 @@ fn transaction(store: &Store, turn: &mut Turn, read: &str, write: &str) -> Step 
 }
 
 fn strings(store: &Store, turn: &mut Turn) -> Step {
-    let (key, value) = (turn.key(), turn.value);
+    let key = turn.key();
+    let value = turn.value;
     let held: String = store.list(key).iter().map(|value| format!("<{value}>")).collect();
     let piece = format!(r#""<{value}>""#);
     let step = match turn.reads() {
@@ -344,16 +355,18 @@ fn strings(store: &Store, turn: &mut Turn) -> Step {
 }
 
 fn queue(store: &Store, turn: &mut Turn) -> Step {
-    match turn.reads() {
-        true => Step::read("dequeue", json(store.items.front())).then(|store| _ = store.items.pop_front()),
-        false => Step::write("enqueue", turn.value).then(push(turn.value)),
+    if turn.reads() {
+        Step::read("dequeue", json(store.items.front())).then(|store| _ = store.items.pop_front())
+    } else {
+        Step::write("enqueue", turn.value).then(push(turn.value))
     }
 }
 
 fn stack(store: &Store, turn: &mut Turn) -> Step {
-    match turn.reads() {
-        true => Step::read("pop", json(store.items.back())).then(|store| _ = store.items.pop_back()),
-        false => Step::write("push", turn.value).then(push(turn.value)),
+    if turn.reads() {
+        Step::read("pop", json(store.items.back())).then(|store| _ = store.items.pop_back())
+    } else {
+        Step::write("push", turn.value).then(push(turn.value))
     }
 }
 
@@ -368,9 +381,10 @@ fn priority_queue(store: &Store, turn: &mut Turn) -> Step {
 }
 
 fn growing_set(store: &Store, turn: &mut Turn, function: &'static str) -> Step {
-    match turn.reads_all() {
-        true => Step::read("read", format!("{:?}", store.numbers.keys().collect::<Vec<_>>())),
-        false => Step::write(function, turn.value).then(put(turn.value as u64, 1)),
+    if turn.reads_all() {
+        Step::read("read", format!("{:?}", store.numbers.keys().collect::<Vec<_>>()))
+    } else {
+        Step::write(function, turn.value).then(put(turn.value as u64, 1))
     }
 }
 
@@ -402,7 +416,8 @@ fn lock(store: &Store, turn: &mut Turn, is_free: bool) -> Step {
 }
 
 fn fenced_lock(store: &Store, turn: &mut Turn) -> Step {
-    let (step, token) = (lock(store, turn, store.items.is_empty()), store.number(0) + 1);
+    let step = lock(store, turn, store.items.is_empty());
+    let token = store.number(0) + 1;
     if step.function == "release" {
         return step;
     }
@@ -415,7 +430,8 @@ fn fenced_lock(store: &Store, turn: &mut Turn) -> Step {
 
 /// The list holds the last token and its holder.
 fn guarded_file(store: &Store, turn: &mut Turn) -> Step {
-    let (process, value) = (turn.process as i64, turn.id as i64);
+    let process = turn.process as i64;
+    let value = turn.id as i64;
     match *store.list(0) {
         _ if turn.is_final || turn.rng.chance(0.3) => Step::read("read", json(store.numbers.get(&0))),
         [token, holder] if holder == process => Step::write("write", format!("[{token},{value}]")).then(put(0, value)),
@@ -449,7 +465,8 @@ fn unread<'s>(store: &'s Store, turn: &Turn, list: u64) -> (usize, &'s [i64], im
 }
 
 fn log(store: &Store, turn: &mut Turn) -> Step {
-    let (log, value) = (turn.rng.below(2), turn.id as i64);
+    let log = turn.rng.below(2);
+    let value = turn.id as i64;
     let send = format!(r#"["send",{log},{value}]"#);
     let sent = format!(r#"["send",{log},[{},{value}]]"#, store.list(log).len());
     let (from, records, advance) = unread(store, turn, log);
@@ -469,9 +486,10 @@ fn log(store: &Store, turn: &mut Turn) -> Step {
 
 fn watch(store: &Store, turn: &mut Turn) -> Step {
     let (_, values, advance) = unread(store, turn, 0);
-    match turn.reads() {
-        true => Step::read("watch", format!("{values:?}")).then(advance),
-        false => Step::write("write", turn.value).then(append(0, turn.value)),
+    if turn.reads() {
+        Step::read("watch", format!("{values:?}")).then(advance)
+    } else {
+        Step::write("write", turn.value).then(append(0, turn.value))
     }
 }
 
@@ -510,7 +528,8 @@ fn scenario(store: &Store, turn: &mut Turn) -> Step {
 
 /// Every other file is replaced by renames. A faulty read may find a torn file.
 fn files(store: &Store, turn: &mut Turn) -> Step {
-    let (key, version) = (turn.key(), turn.value);
+    let key = turn.key();
+    let version = turn.value;
     let file = format!(r#""file":"f{key}""#);
     if !turn.reads() {
         let how = ["overwrite", "rename"][key as usize % 2];

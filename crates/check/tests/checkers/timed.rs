@@ -40,9 +40,10 @@ fn files_agree() {
 #[test]
 fn accounts_agree() {
     let fields = |access: &Access| {
-        let (function, means) = match access.is_read {
-            true => ("visit", r#"{"object":"bank","function":"read","account":1,"answer":"v"}"#),
-            false => ("submit", r#"{"object":"bank","function":"transfer","from":2,"to":1,"amount":"1"}"#),
+        let (function, means) = if access.is_read {
+            ("visit", r#"{"object":"bank","function":"read","account":1,"answer":"v"}"#)
+        } else {
+            ("submit", r#"{"object":"bank","function":"transfer","from":2,"to":1,"amount":"1"}"#)
         };
         let step = r#""step":"a step","send":["GET","/x","",""]"#;
         format!(r#""f":"{function}","value":{{{step},"took":{{"v":{}}},"means":[{means}]}}"#, access.value + 10)
@@ -67,7 +68,9 @@ fn accounts_agree() {
 fn agrees(name: &str, fields: fn(&Access) -> String, definition: fn(&[&Access], &[&Access]) -> bool) {
     let workload = Workload::find(name).expect("a workload");
     let mut rng = Rng::new(Seed(0).derive(name));
-    let (mut valid, mut invalid, mut unknown) = (0, 0, 0);
+    let mut valid = 0;
+    let mut invalid = 0;
+    let mut unknown = 0;
     for _ in sample(2_000, 1) {
         let accesses = random_accesses(&mut rng);
         let line = |(process, access): (usize, &Access)| {

@@ -127,9 +127,11 @@ fn no_order_proves_what_does_not_hold() {
 /// history, by the rules that tell readers apart.
 #[test]
 fn readers_need_not_agree_on_the_order_of_writers() {
-    let (mut kept, mut serial) = (0, 0);
+    let mut kept = 0;
+    let mut serial = 0;
     for choice in 0..3 * 3 * 16 {
-        let (one, other) = (["", "y=[] ", "y=[2] "][choice % 3], ["", "x=[] ", "x=[1] "][choice / 3 % 3]);
+        let one = ["", "y=[] ", "y=[2] "][choice % 3];
+        let other = ["", "x=[] ", "x=[1] "][choice / 3 % 3];
         let sees = |bit: usize, list| if (choice / 9) >> bit & 1 == 1 { list } else { "[]" };
         let read = |bit: usize| format!("(x={} y={})", sees(bit, "[1]"), sees(bit + 1, "[2]"));
         let drawing = format!("p0: ({one}x+1)\np1: ({other}y+2)\np2: {}\np3: {}", read(0), read(2));
@@ -208,7 +210,8 @@ fn splits(rng: &mut Rng, all: &[u32]) -> Vec<Vec<u32>> {
 }
 
 fn every(small: Small) {
-    let (always, consistent) = (DEFINITIONS, OF_GRAPHS);
+    let always = DEFINITIONS;
+    let consistent = OF_GRAPHS;
     let mut tally = vec![[0u64; 4]; always.len() + consistent.len()];
     let count = every_small_history(small, &mut |history| compare(history, "every", always, consistent, &mut tally));
     let undecided: u64 = tally.iter().map(|[_, _, unknown, _]| unknown).sum();

@@ -16,7 +16,8 @@ use crate::common::rounds_or;
 fn fits(anomaly: &TxnAnomaly) -> bool {
     let kinds: Vec<EdgeKind> = anomaly.cycle.iter().map(|edge| edge.kind()).collect();
     let count = |kind| kinds.iter().filter(|other| **other == kind).count();
-    let (rw, wr) = (count(EdgeKind::Rw), count(EdgeKind::Wr));
+    let rw = count(EdgeKind::Rw);
+    let wr = count(EdgeKind::Wr);
     let adjacent = (0..kinds.len()).any(|at| [kinds[at], kinds[(at + 1) % kinds.len()]] == [EdgeKind::Rw; 2]);
     let shape = match anomaly.class {
         Class::G0 => rw + wr == 0,

@@ -266,7 +266,8 @@ fn what_a_good_store_does_is_proved_by_a_guess() {
 fn windows_mend_or_refute() {
     let stale = Run { transactions: 3000, stale: 8, ..Run::SERIAL };
     let effort = Effort { steps: 10_000_000, ..Effort::default() };
-    let (mut mended, mut refuted) = (0, 0);
+    let mut mended = 0;
+    let mut refuted = 0;
     for seed in 0..20 {
         for (run, form, variant) in [
             (stale, Form::Serial, Variant::Realtime),

@@ -25,10 +25,7 @@ fn recorded() -> BTreeSet<Recorded> {
 
 /// The models to ask for: a history of transactions is checked against every level at once.
 fn models(workload: &Workload) -> &'static [&'static str] {
-    match workload.models.contains(&"strict-serializable") {
-        true => &["strict-serializable"],
-        false => workload.models,
-    }
+    if workload.models.contains(&"strict-serializable") { &["strict-serializable"] } else { workload.models }
 }
 
 /// Everything that was found.
@@ -94,7 +91,8 @@ fn flaw(events: &Events, workload: &Workload, question: &CheckRequest, anomaly: 
 
 #[test]
 fn witnesses_contradict_themselves_alone() {
-    let (mut tried, mut wrong) = (0, Vec::new());
+    let mut tried = 0;
+    let mut wrong = Vec::new();
     for (path, workload, settings) in recorded() {
         let workload = Workload::find(workload).expect("it was found before");
         let import = import::open(&path, &ImportOptions::default()).unwrap_or_else(|error| panic!("{error}"));

@@ -5,9 +5,9 @@ use std::fmt::Write as _;
 use std::ops::RangeInclusive;
 
 use base::Seed;
+use experiments::over::Over;
 use measure::capacity::{Capacity, CapacitySearch};
 use measure::scalability::{MIN_SIZES, ScalabilityFit, ScalabilityPeak};
-use run::over::Over;
 
 use super::{CapacityRequest, CapacityRunner, bracket, show_rate};
 use crate::exit::{Exit, failed, worse};
@@ -28,7 +28,8 @@ pub fn command(over: &Over, request: &CapacityRequest<'_>) -> (Exit, Vec<Capacit
         Err(error) => return (failed(&error), Vec::new()),
     };
     let mut searches = Vec::new();
-    let (mut points, mut exit): (Vec<CurvePoint>, _) = (Vec::new(), Exit::Success);
+    let mut points: Vec<CurvePoint> = Vec::new();
+    let mut exit = Exit::Success;
     for (value, mut runner) in over.values.iter().zip(runners) {
         // Start near the capacity at the previous value, which is probably similar.
         let previous_capacity = points.last().and_then(|point| point.found.passed).filter(|_| request.from.is_none());
@@ -50,9 +51,10 @@ pub fn command(over: &Over, request: &CapacityRequest<'_>) -> (Exit, Vec<Capacit
         searches.push(search);
     }
     let fit = fit(&points);
-    match request.options.json {
-        true => println!("{}", json(over, &points, fit.as_ref())),
-        false => print!("{}{}", curve(over, &points), law(fit.as_ref())),
+    if request.options.json {
+        println!("{}", json(over, &points, fit.as_ref()))
+    } else {
+        print!("{}{}", curve(over, &points), law(fit.as_ref()))
     }
     (exit, searches)
 }
@@ -83,7 +85,8 @@ fn law(fit: Option<&ScalabilityFit>) -> String {
     let Some(fit) = fit else {
         return format!("\nno law of growth: it takes {MIN_SIZES} different numbers, each with a rate that passed\n");
     };
-    let (law, reach) = (fit.law, fit.reach());
+    let law = fit.law;
+    let reach = fit.reach();
     let mut text = format!(
         "\nuniversal scalability law: {} alone, {:.2} % one after another (contention), {:.4} % for each pair (coherency)\n",
         show_rate(law.lambda),
@@ -95,7 +98,8 @@ fn law(fit: Option<&ScalabilityFit>) -> String {
         ScalabilityPeak::NotInReach => writeln!(text, "no peak up to {reach:.0}; beyond, these values say nothing"),
     };
     if let Some((rate, interval)) = fit.throughput(reach) {
-        let (low, high) = (show_rate(*interval.start()), show_rate(*interval.end()));
+        let low = show_rate(*interval.start());
+        let high = show_rate(*interval.end());
         let _ = writeln!(text, "at {reach:.0}, twice the largest value: {} ({low} … {high})", show_rate(rate));
     }
     text

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use base::units::show_duration;
+use experiments::capacity::VisitLoad;
+use experiments::{PlanText, RunSeries};
 use import::{RecordedVisit, StepFailure, VisitChanges, VisitRefusal};
 use report::{Micros, RunResults};
-use run::capacity::VisitLoad;
-use run::{PlanText, RunSeries};
 
 use super::CapacityRequest;
 use super::visit_plan::VisitPlan;

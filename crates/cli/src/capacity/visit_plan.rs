@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
-use compose_system::{ComposeSystem, Egress};
+use deployments::compose::{ComposeSystem, Egress};
+use experiments::PlanText;
 use import::{RecordedVisit, VisitChanges};
 use plan::Document;
 use plan::toml_text::{list, string};
-use run::{PlanText, RunError, RunPlan};
+use run::{RunError, RunPlan};
 
 use super::CapacityOptions;
 use super::plan_file::PlanFile;
@@ -115,7 +116,7 @@ impl VisitPlan {
     /// Cuts the routes out, and aims the load at the service that was recorded.
     fn isolate(&mut self, read: &RunPlan, har: &str) -> CliResult<()> {
         if matches!(read.system.info().launch, sut::Launch::Attached(_))
-            || read.backend.name == ssh_backend::BACKEND.name
+            || read.backend.name == remote_backend::ssh::BACKEND.name
         {
             return Err(usage(RUNNING_SERVER));
         }

@@ -193,7 +193,9 @@ impl FileVerdict {
 
     /// Shows the verdict of the run that has recorded this history.
     pub fn of_run(self, results: &report::RunResults) -> FileVerdict {
-        let (verdict, reasons, exit_code) = (results.verdict, results.reasons.clone(), results.exit_code);
+        let verdict = results.verdict;
+        let reasons = results.reasons.clone();
+        let exit_code = results.exit_code;
         let history_verdict = self.report.verdict.clone();
         let missing = || (verdict != report::Verdict::Valid).then(|| reasons.join("; "));
         let report = self.report.unless_unobserved(missing);
@@ -304,7 +306,9 @@ impl FileVerdict {
         let operations = operations(self.report.operations);
         let milliseconds = self.seconds * 1e3;
         let file = self.path.display();
-        let (workload, model, verdict) = (self.workload, self.report.model, self.history_verdict());
+        let workload = self.workload;
+        let model = self.report.model;
+        let verdict = self.history_verdict();
         let history_verdict = format!("{model} {verdict} ({operations}, {milliseconds:.1} ms)");
         match self.differing_run() {
             Some(RunVerdict { headline, reasons, .. }) => {
@@ -366,7 +370,8 @@ impl FileVerdict {
             );
         }
         let list = |names: &[&str]| if names.is_empty() { "none".to_string() } else { names.join(", ") };
-        let (strongest, weakest) = (list(&isolation.strongest), list(&isolation.weakest_violated));
+        let strongest = list(&isolation.strongest);
+        let weakest = list(&isolation.weakest_violated);
         println!("  strongest that hold: {strongest}; weakest violated: {weakest}");
         if !isolation.found.is_empty() {
             let show = |count| if count > 1 { format!(" ({count})") } else { String::new() };
@@ -392,7 +397,7 @@ impl FileVerdict {
     fn line(&self) -> VerdictJson<'_> {
         let reason = match (self.differing_run(), &self.report.verdict) {
             (Some(run), _) if !run.reasons.is_empty() => Some(run.reasons.join("; ")),
-            (_, Verdict::Unknown { reason }) => Some(reason.clone()),
+            (_, Verdict::Unknown { reason, .. }) => Some(reason.clone()),
             _ => None,
         };
         VerdictJson {
@@ -442,7 +447,8 @@ impl FileVerdict {
 impl WitnessStep {
     fn from_operation(index: u32, operation: &Operation) -> WitnessStep {
         let value = |value: u64| if value == NIL { serde_json::Value::Null } else { value.into() };
-        let (request, outcome) = (&operation.request, operation.completion.outcome);
+        let request = &operation.request;
+        let outcome = operation.completion.outcome;
         let argument = match request.function {
             history::Function::Cas => serde_json::Value::Array(vec![value(request.expected), value(request.argument)]),
             _ => value(request.argument),
@@ -465,7 +471,8 @@ impl WitnessStep {
     fn from_event(index: u32, pair: &EventPair<'_>, events: &Events) -> WitnessStep {
         let completed = pair.complete.filter(|_| pair.outcome != Outcome::Info);
         let name = pair.invoke.process().map(|process| excerpt(&events.process_name(process)).into_owned());
-        let (mut argument, mut result) = (JsonBudget::new(), JsonBudget::new());
+        let mut argument = JsonBudget::new();
+        let mut result = JsonBudget::new();
         WitnessStep {
             operation: index,
             process: pair.process,

@@ -21,7 +21,7 @@ pub(super) fn from_options(options: &CheckOptions) -> Result<Option<CustomModel>
     let is_file = Path::new(model).is_file();
     let program = model.split(' ').next().unwrap_or(model);
     let command = if is_file && model.ends_with(".py") {
-        stdio_driver::python_model(model)
+        drivers::stdio::python_model(model)
     } else if is_file {
         ModelCommand::new(format!("exec {}", shell::quote_after("", &Path::new(".").join(model).to_string_lossy())))
     } else if sut::find_program(program).is_some() {

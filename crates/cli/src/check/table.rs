@@ -6,8 +6,8 @@ use std::path::Path;
 use std::time::Instant;
 
 use ::check::{Options, Report, Verdict};
+use experiments::expected_verdicts::{Agreement, ExpectedVerdict, RowChecker, read_table};
 use history::import::ImportOptions;
-use run::expected_verdicts::{Agreement, ExpectedVerdict, RowChecker, read_table};
 
 use super::all_threads;
 use super::watchdog::{self, CheckLimits, WorkerEnd, WorkerHandle};
@@ -17,7 +17,8 @@ use crate::exit::{CliResult, Exit};
 /// disagrees, and that of `unknown` if one is missing.
 pub fn command(table: &Path, corrections: Option<&Path>, lenient: bool, limits: &CheckLimits) -> CliResult {
     let rows = read_table(table, corrections).map_err(|message| Exit::BadData.error(message))?;
-    let (start, mut checker) = (Instant::now(), RowChecker::default());
+    let start = Instant::now();
+    let mut checker = RowChecker::default();
     let mut by_name: BTreeMap<String, Vec<Agreement>> = BTreeMap::new();
     for row in &rows {
         let (agreement, description) = check_within(limits, &mut checker, row, lenient);
@@ -63,7 +64,9 @@ type RowResult = (Agreement, String);
 /// Checks a row on a thread of its own. A thread that does not react to a limit is abandoned
 /// together with the history that it read.
 fn check_within(limits: &CheckLimits, checker: &mut RowChecker, row: &ExpectedVerdict, lenient: bool) -> RowResult {
-    let (mut worker_checker, worker_row, mut received) = (std::mem::take(checker), row.clone(), None);
+    let mut worker_checker = std::mem::take(checker);
+    let worker_row = row.clone();
+    let mut received = None;
     let work = move |worker: &WorkerHandle<(RowResult, RowChecker)>| {
         let import = ImportOptions { format: None, lenient };
         let options = Options { limit: worker.limit.clone(), ..all_threads() };

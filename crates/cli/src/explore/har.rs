@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use base::NodeId;
-use compose_system::{ComposeSystem, PublishedPort};
+use deployments::compose::{ComposeSystem, PublishedPort};
 use explore::RecordedOrigin;
 use plan::toml_text::{list, string};
 use run::{PlanSource, REGISTRY, RunPlan};

@@ -2,8 +2,8 @@
 
 use std::time::Instant;
 
+use experiments::run_index::SearchProgress;
 use explore::{CoverageSummary, ExploreEvent, ExploreSummary, Failure, OutcomeSummary};
-use run_index::SearchProgress;
 use runner::folder::{shell_word, short_path};
 
 use crate::status_line::StatusLine;

@@ -49,7 +49,8 @@ pub fn run(line: &str, limit: Duration, stop: &Stop) -> io::Result<PlainRun> {
 
 fn wait(child: &mut Child, group: u32, limit: Duration, stop: &Stop) -> io::Result<PlainEnd> {
     let start = Instant::now();
-    let (mut checked, mut ticks) = (start, 0);
+    let mut checked = start;
+    let mut ticks = 0;
     loop {
         match child.try_wait()? {
             Some(status) => return Ok(PlainEnd::Exited(status)),

@@ -22,13 +22,15 @@ pub fn read_config<'a>(
     control: &'a Control,
 ) -> Result<(LoadConfig<'a>, LoadExtras), String> {
     let parse = if options.unix_socket.is_some() { LoadTarget::parse_unresolved } else { LoadTarget::parse };
-    let (mut targets, mut extras) = (url_load::parse_replicas(urls, parse)?, LoadExtras::default());
+    let mut targets = url_load::parse_replicas(urls, parse)?;
+    let mut extras = LoadExtras::default();
     extras.shape.stages.clone_from(&options.stages);
     extras.expected_statuses.clone_from(&options.expect_status);
     extras.rotation = options.processes.is_none().then_some(USUAL_ROTATION);
     extras.shape.count = options.requests.map(|count| count as u64);
     extras.certificate = options.cert.as_ref().map(|cert| (cert.clone(), options.key.as_ref().unwrap_or(cert).clone()));
-    (extras.sni, extras.unix_socket) = (options.sni.clone(), options.unix_socket.clone());
+    extras.sni = options.sni.clone();
+    extras.unix_socket = options.unix_socket.clone();
     if extras.shape.count == Some(0) {
         return Err("`--requests 0` sends nothing".into());
     }

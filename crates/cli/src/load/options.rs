@@ -31,8 +31,8 @@ pub struct LoadOptions {
     pub threads: usize,
     /// Hosts that share the load, like `a,b=eu`: ssh destinations or `local`, each with an optional
     /// region. Rate and processes are those of all together, threads those of each
-    #[arg(long, value_name = "HOSTS", value_delimiter = ',', value_parser = agents::AgentSpec::parse)]
-    pub agents: Vec<agents::AgentSpec>,
+    #[arg(long, value_name = "HOSTS", value_delimiter = ',', value_parser = load::agents::AgentSpec::parse)]
+    pub agents: Vec<load::agents::AgentSpec>,
     /// Processes that ramp in stages, like `30s:50,2m:50,10s:0`: each a time, and their number at
     /// its end
     #[arg(long, value_name = "STAGES", value_delimiter = ',', value_parser = stage, conflicts_with_all = ["rate", "processes"])]

@@ -61,7 +61,7 @@ pub fn summary(url: &str, config: &LoadConfig<'_>, outcome: &LoadOutcome, result
     for check in results.checks.iter().filter(|check| check.verdict == Verdict::Invalid) {
         row("FAILED", check.reason.chars().map(base::escape::printable).collect());
     }
-    for report::Objective { name, target, measured, standing, reason } in &results.objectives {
+    for report::Objective { name, target, measured, standing, reason, .. } in &results.objectives {
         let (standing, reason) = match standing {
             ObjectiveStatus::Met => ("met", String::new()),
             ObjectiveStatus::Unknown => ("unknown", String::new()),

@@ -37,8 +37,9 @@ pub struct ProtocolOptions {
 impl ProtocolOptions {
     /// Builds the protocol settings, and adds `--reply` to the headers of `config`.
     pub fn read(&self, config: &mut LoadConfig<'_>) -> Result<LoadProtocol, String> {
-        let (kind, mut protocol) = (Protocol::from_method(config.method.as_bytes()), LoadProtocol::default());
-        (protocol.streams, protocol.settings.tls) = (self.streams.map(usize::from), config.target.secure);
+        let kind = Protocol::from_method(config.method.as_bytes());
+        let mut protocol = LoadProtocol { streams: self.streams.map(usize::from), ..LoadProtocol::default() };
+        protocol.settings.tls = config.target.secure;
         protocol.settings.http2 = self.http2 || kind == Protocol::Grpc;
         let conflicts = [
             (self.http2 && kind == Protocol::WebSocket, "WebSocket uses HTTP/1.1; leave out `--http2`"),
@@ -61,7 +62,8 @@ impl ProtocolOptions {
         }
         if self.events.is_some() || self.until.is_some() {
             let rules = protocol.events.insert(EventRules::default());
-            (rules.count, rules.until) = (self.events.filter(|count| *count > 0), self.until.clone());
+            rules.count = self.events.filter(|count| *count > 0);
+            rules.until = self.until.clone();
         }
         config.headers.extend(self.reply.iter().map(|text| format!("{REPLY_HEADER}: {text}\r\n")));
         Ok(protocol)

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
+use experiments::serve::{LoadLog, MetricsServer};
 use history::ErrorKind;
 use load::{Control, Tick};
 use runner::Event;
-use serve::{LoadLog, MetricsServer};
 use url_load::TickSeries;
 
 use super::LoadOptions;

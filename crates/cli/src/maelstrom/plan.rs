@@ -3,8 +3,8 @@
 
 use std::fmt::Write as _;
 
-use ::maelstrom::{LatencyDistribution, MaelstromWorkload, Topology, nemesis};
 use check::txn::Level;
+use drivers::maelstrom::{LatencyDistribution, MaelstromWorkload, Topology, nemesis};
 use plan::toml_text;
 
 use super::options::MaelstromOptions;
@@ -88,8 +88,8 @@ impl PlanWriter<'_> {
 
     fn system(&mut self, kinds: &[&str]) -> Result<(), String> {
         let options = self.options;
-        let (workload, testbed) =
-            (toml_text::string(&options.workload), if self.uses_real_clock() { "loopback" } else { "virtual" });
+        let workload = toml_text::string(&options.workload);
+        let testbed = if self.uses_real_clock() { "loopback" } else { "virtual" };
         self.line(format!("name = {workload}\ntestbed = \"{testbed}\"\n\n[system]\nkind = \"maelstrom\""));
         self.line(format!("workload = {workload}\nbin = {}", toml_text::string(&options.bin)));
         self.line(format!("args = {}\nnames = {}", toml_text::list(&options.arguments), toml_text::list(&self.names)));
@@ -149,7 +149,9 @@ impl PlanWriter<'_> {
     }
 
     fn workload(&mut self) {
-        let (options, dialect, has_transactions) = (self.options, self.dialect, self.has_transactions());
+        let options = self.options;
+        let dialect = self.dialect;
+        let has_transactions = self.has_transactions();
         self.line(format!("\n[workload]\nkind = \"{}\"", dialect.workload()));
         if dialect == MaelstromWorkload::GCounter {
             self.line("least = 0");
@@ -175,7 +177,8 @@ impl PlanWriter<'_> {
     }
 
     fn load(&mut self, kinds: &[&str]) -> Result<(), String> {
-        let (options, load_ms) = (self.options, milliseconds(self.options.time_limit));
+        let options = self.options;
+        let load_ms = milliseconds(self.options.time_limit);
         if options.rate > 0.0 {
             self.line(format!("\n[load]\nprofile = \"poisson\"\nrate = \"{}/s\"", options.rate));
         } else {

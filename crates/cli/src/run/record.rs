@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use base::text::counted;
-use recorder::{Recording, RecordingCounts};
+use import::recorder::{Recording, RecordingCounts};
 use run::{Event, PlanSource, RunError, RunPlan, RunRequest, Stop};
 use runner::folder::shell_word;
 

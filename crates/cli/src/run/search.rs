@@ -1,7 +1,7 @@
 //! `assize run --times` in virtual time: runs seeds in parallel, and shrinks the first run that fails.
 
+use experiments::search::{FinishedRun, ShrinkStep, VirtualSearch};
 use plan::Document;
-use run::search::{FinishedRun, ShrinkStep, VirtualSearch};
 
 use super::{Counts, Series, worse};
 use crate::exit::Exit;
@@ -18,10 +18,13 @@ impl Series<'_> {
         if !chooses_threads(self.name, self.text, self.set) {
             set.push((THREADS.into(), "drawn".into()));
         }
-        let (plan, options) = (self.plan, self.options);
+        let plan = self.plan;
+        let options = self.options;
         let mut search = VirtualSearch::new(plan, &options.runs, self.stop);
-        (search.set, search.strict) = (set, options.strict);
-        let (mut counts, mut worst) = (Counts::default(), Exit::Success);
+        search.set = set;
+        search.strict = options.strict;
+        let mut counts = Counts::default();
+        let mut worst = Exit::Success;
         let mut on_progress = |run: &FinishedRun| {
             let exit = exit_of(run.results.exit_code);
             counts.add(exit);
@@ -90,7 +93,7 @@ impl Series<'_> {
 /// Whether a valid plan, a plan that it extends or an override sets [`THREADS`]. The effective plan
 /// cannot say, because it also has the defaults.
 fn chooses_threads(name: &str, text: &str, set: &[(String, String)]) -> bool {
-    let Ok(mut document) = Document::parse_with(name, text, &registry::plans::load) else { return false };
+    let Ok(mut document) = Document::parse_with(name, text, &run::registry::plans::load) else { return false };
     for (key, value) in set {
         let _ = document.set(key, value);
     }

@@ -50,9 +50,10 @@ impl OutputTee {
 
     /// Also returns the end to which the command writes.
     fn start(shown: File, log: File) -> io::Result<(OutputTee, OwnedFd)> {
-        let (reader, writer) = match shown.is_terminal() {
-            true => pseudoterminal_like(&shown)?,
-            false => io::pipe().map(|(reader, writer)| (reader.into(), writer.into()))?,
+        let (reader, writer) = if shown.is_terminal() {
+            pseudoterminal_like(&shown)?
+        } else {
+            io::pipe().map(|(reader, writer)| (reader.into(), writer.into()))?
         };
         let (ended, running) = io::pipe()?;
         let thread = base::thread::spawn(move || copy(&File::from(reader), &ended, &shown, &log));

@@ -12,11 +12,11 @@ use std::time::Duration;
 use ::sim::exhaust::Scope;
 use ::sim::explore::Level;
 use base::units::parse_duration;
+use local_backend::simulated::search::BugTiming;
 use proto::{Bug, Parameters};
 use reference_system::ObjectWorkload;
 use reference_system::ReferenceProtocol;
 use run::Stop;
-use simulated_backend::search::BugTiming;
 
 use super::{SHRINK_BUDGET_EVENTS, SimOptions, chosen_protocols, new_search, with_workload};
 use crate::exit::{CliResult, Exit, stop_on_signals, unwritable, usage, write_file};
@@ -148,7 +148,8 @@ fn measure(
             let mut search = new_search(&target, info, options, Some(bug), stop)?;
             search.scope.level = level;
             search.first_seed = options.seed.wrapping_add(base << 32);
-            (search.cpu, search.time) = (limit, Duration::MAX);
+            search.cpu = limit;
+            search.time = Duration::MAX;
             BugTiming::of_seed_search(&search, (level == Level::Guided).then_some(SHRINK_BUDGET_EVENTS))
         }
         Strategy::Exhaustive => {
@@ -157,7 +158,10 @@ fn measure(
         }
     };
     let BugTiming { seconds, by, steps, shrinking, .. } = timing.map_err(usage)?;
-    let (protocol, bug, level, limit) = (info.name.into(), bug.into(), name.into(), Some(limit.as_secs_f64()));
+    let protocol = info.name.into();
+    let bug = bug.into();
+    let level = name.into();
+    let limit = Some(limit.as_secs_f64());
     Ok(BugMeasurement { protocol, bug, level, base, seconds, by, steps, shrinking, limit })
 }
 
@@ -215,7 +219,8 @@ impl BugSummary {
 
     /// A table cell: the median time, and the success count if some searches failed.
     fn cell(&self) -> String {
-        let (found, all) = (self.found(), self.seconds.len());
+        let found = self.found();
+        let all = self.seconds.len();
         match quantile(&self.seconds, 0.5) {
             _ if all == 0 => "-".into(),
             Some(median) if found == all => format!("{median:.2}"),

@@ -4,10 +4,10 @@
 use std::path::{Path, PathBuf};
 
 use ::sim::explore::{Finding, ShrinkResult, diagram};
+use base::draw::{Axis, Chart, Markup, html, markup};
 use base::units::{show_count, show_duration};
-use draw::{Axis, Chart, Markup, html, markup};
+use local_backend::simulated::search::SearchResult;
 use runner::folder::shell_word;
-use simulated_backend::search::SearchResult;
 
 use crate::exit::{CliResult, write_file};
 
@@ -62,7 +62,8 @@ fn counterexample(shrunk: &ShrinkResult, case: &Path) -> CliResult<Markup> {
 }
 
 fn statistics(result: &SearchResult) -> Markup {
-    let (took, cpu) = (result.took.as_secs_f64().max(1e-9), result.cpu.as_secs_f64().max(1e-9));
+    let took = result.took.as_secs_f64().max(1e-9);
+    let cpu = result.cpu.as_secs_f64().max(1e-9);
     let rows = [
         ("runs", show_count(result.runs)),
         ("further futures of rare states", show_count(result.futures)),
@@ -82,10 +83,14 @@ fn statistics(result: &SearchResult) -> Markup {
 
 /// Lists which rare paths were taken. The search says nothing about the others.
 fn marks(report: &SearchReport<'_>) -> Markup {
-    let (all, missed) = (report.marks, report.result.missed(report.marks));
-    let item = |name: &&str| match missed.contains(name) {
-        true => markup!("<li class=\"muted\">never: {}</li>", name),
-        false => markup!("<li>{}</li>", name),
+    let all = report.marks;
+    let missed = report.result.missed(report.marks);
+    let item = |name: &&str| {
+        if missed.contains(name) {
+            markup!("<li class=\"muted\">never: {}</li>", name)
+        } else {
+            markup!("<li>{}</li>", name)
+        }
     };
     let title = format!("Rare paths: {} of {} taken", all.len() - missed.len(), all.len());
     html::section("marks", &title, html::list("marks", all.iter().map(item).collect()))
@@ -93,7 +98,8 @@ fn marks(report: &SearchReport<'_>) -> Markup {
 
 /// Plots how many transitions between abstract server states were known after how many runs.
 fn coverage(result: &SearchResult) -> Markup {
-    let (runs, edges) = (result.runs, result.edges);
+    let runs = result.runs;
+    let edges = result.edges;
     let about = format!(
         "{} edges between abstract states of servers in {} runs. While the line climbs, the search still finds new ones.",
         show_count(edges as u64),

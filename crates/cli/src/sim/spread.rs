@@ -5,8 +5,8 @@
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
+use base::draw::{Markup, html};
 use base::units::show_count;
-use draw::{Markup, html};
 use epidemic::{Detection, Epidemic, FalsePositives, SPREAD_MODES, expected};
 
 use super::SimOptions;
@@ -146,10 +146,8 @@ fn failure_detection(sizes: &[usize], seed: u64, progress: ProgressLine) -> Resu
         let detection = Detection::among(Detection::members(members, seed)?, dead, |periods, known| {
             progress.show(&format!("{periods} periods after {dead} deaths everybody knows of {known}"));
         })?;
-        let [suspected, known] = [&detection.suspected, &detection.known].map(|all| match all.is_empty() {
-            true => "never".into(),
-            false => format!("{:.2}", mean(all.iter().copied())),
-        });
+        let [suspected, known] = [&detection.suspected, &detection.known]
+            .map(|all| if all.is_empty() { "never".into() } else { format!("{:.2}", mean(all.iter().copied())) });
         let sent = [(detection.load, detection.bytes), detection.busy];
         let sent = sent.map(|(messages, bytes)| [format!("{messages:.2}"), show_count(bytes.round() as u64)]);
         table.add(

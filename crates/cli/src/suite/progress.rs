@@ -4,7 +4,7 @@ use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
 use console::style;
-use suite::{CaseRecord, CaseStatus, Progress, show_seconds};
+use experiments::suite::{CaseRecord, CaseStatus, Progress, show_seconds};
 
 use crate::trial::printable;
 

@@ -96,7 +96,8 @@ fn agents_end_with_their_controller_and_its_history_raises_no_alarm() {
 #[test]
 #[ignore = "one at a time: cargo xtask test"]
 fn agents_share_arrivals_and_rows_and_get_secrets() {
-    let (bench, (server, requests)) = (Bench::exclusive(), recording_server());
+    let bench = Bench::exclusive();
+    let (server, requests) = recording_server();
     bench.write("users.csv", "name\na\nb\nc\nd\n");
     let plan = format!(
         "system = {{ endpoints = ['{}'] }}\n\
@@ -110,7 +111,8 @@ fn agents_share_arrivals_and_rows_and_get_secrets() {
     );
     bench.write("plan.toml", &plan);
     bench.assize(&["run", "plan.toml"]).expect(0).says(&["local#2 (eu)", "region eu"]);
-    let (mut agent_of_row, mut unique) = (BTreeMap::new(), BTreeSet::new());
+    let mut agent_of_row = BTreeMap::new();
+    let mut unique = BTreeSet::new();
     for request in requests.lock().unwrap().iter() {
         let parts: Vec<String> = request.path.split('/').map(String::from).collect();
         let agent = parts[1].parse::<u32>().unwrap() % 2;
@@ -128,7 +130,8 @@ fn agents_share_arrivals_and_rows_and_get_secrets() {
 #[test]
 #[ignore = "one at a time: cargo xtask test"]
 fn the_agents_of_a_url_get_its_options_and_files() {
-    let (bench, (server, requests)) = (Bench::exclusive(), recording_server());
+    let bench = Bench::exclusive();
+    let (server, requests) = recording_server();
     bench.write("it's a \"body\"", "content");
     let url = format!("http://{}/", server.address);
     let options = "--agents local,local=eu --threads 2 --rate 80/s --for 500ms --warmup 100ms --json".split(' ');

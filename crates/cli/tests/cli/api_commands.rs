@@ -139,7 +139,8 @@ fn merged(mut card: Value, fields: serde_json::Map<String, Value>) -> Value {
 #[ignore = "wall clock: cargo xtask test"]
 fn a_trial_sends_each_operation_and_approves_only_what_works() {
     let api = CardsApi::start();
-    let (openapi, file) = ("api.openapi=openapi.yaml", "api.file=api.toml");
+    let openapi = "api.openapi=openapi.yaml";
+    let file = "api.file=api.toml";
     api.try_plan(&[openapi]).expect(0).says(&["works      patch card title: PATCH /cards/", "ready for a run"]);
     api.try_plan(&[file]).expect(0).says(&["works      rename"]);
     assert!(lock(&api.state).created > 0 && lock(&api.state).cards.is_empty());

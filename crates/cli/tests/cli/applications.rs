@@ -95,7 +95,8 @@ fn the_checkout_service_charges_twice_if_a_reply_is_lost() {
         return;
     }
     let _images = lock_checkout_images();
-    let (bench, example) = (Bench::exclusive(), crate::bench::root().join("examples/checkout"));
+    let bench = Bench::exclusive();
+    let example = crate::bench::root().join("examples/checkout");
     CommandOutput::of(Command::new(example.join("make-images.sh")).output().expect("it runs")).expect(0);
     let plan = example.join("plan.toml").display().to_string();
     // Few charges are made twice: the first reply must be lost, and none while the service connects again.

@@ -46,7 +46,8 @@ fn careless(bench: &Bench) {
 #[test]
 #[ignore = "wall clock: cargo xtask test"]
 fn what_is_out_of_scope_is_refused_before_a_byte_is_sent() {
-    let (bench, listener) = (Bench::new(), TcpListener::bind("127.0.0.1:0").expect("a port"));
+    let bench = Bench::new();
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("its address");
     bench.write("plan.toml", &format!("{SHORT}system.endpoints = ['{address}']\n{HTTP_CLIENT}"));
     audit(&bench, &[]).refuses(65, &["did not start the system", "security.permitted = true"]);

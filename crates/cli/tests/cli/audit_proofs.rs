@@ -47,7 +47,8 @@ fn check(bench: &Bench, name: &str, set: &[&str]) -> String {
 fn wrong_credentials_are_tried_wherever_the_plan_has_them() {
     testkit::require!(&["python3"]);
     let bench = guarded();
-    let (none, token) = ("client.headers=[]", "0123456789abcdef0123456789abcdef");
+    let none = "client.headers=[]";
+    let token = "0123456789abcdef0123456789abcdef";
     let places: [&[&str]; 5] = [
         &["client.headers=['Cookie: theme=dark; id={secret.token}']"],
         &[none, "client.get.request=GET /kv/{key}?t={secret.token}", "client.put.headers=['X-Who: {secret.token}']"],
@@ -214,7 +215,8 @@ fn a_leak_is_minimized_from_a_fresh_node_and_an_exception_is_named() {
 #[ignore = "needs redis-server: cargo xtask test"]
 fn an_expired_certificate_of_the_plan_must_be_expired_and_of_the_same_issuer() {
     testkit::require!(&["redis-server", "openssl"]);
-    let (bench, authority) = (guarded(), certificates::Authority::generate());
+    let bench = guarded();
+    let authority = deployments::certificates::Authority::generate();
     for (name, issued) in
         [("valid", authority.issue(None, &["127.0.0.1".into()])), ("old", authority.issue_expired(None))]
     {

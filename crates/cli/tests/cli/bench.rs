@@ -102,7 +102,8 @@ impl Bench {
     /// Runs a plan of `examples/` with these settings, and returns the exit code and the results.
     #[track_caller]
     pub fn run_example(&self, plan: &str, seed: u64, set: &[&str]) -> (i32, Value) {
-        let (plan, seed) = (format!("examples/{plan}.toml"), seed.to_string());
+        let plan = format!("examples/{plan}.toml");
+        let seed = seed.to_string();
         let output = self.assize_in_root(&with_settings(&["run", &plan, "--quiet", "--seed", &seed], set));
         assert!(output.code <= 2, "{plan}: {}{}", output.out, output.err);
         (output.code, self.results())

@@ -13,7 +13,8 @@ mod recordings;
 #[test]
 #[ignore = "one at a time: cargo xtask test"]
 fn the_limit_of_a_server_lies_in_the_bracket() {
-    let (bench, server) = (Bench::exclusive(), slow_store(Duration::from_millis(2)));
+    let bench = Bench::exclusive();
+    let server = slow_store(Duration::from_millis(2));
     let plan = format!(
         "system.endpoints = ['{}']\n[client]\nprocesses = 50\nget = {{ request = 'GET /{{key}}', missing = [404] }}\n\
          put = {{ request = 'PUT /{{key}}', body = '{{value}}' }}\n[workload]\nkeys = 4\n[load]\nrate = '300/s'\n\
@@ -36,7 +37,8 @@ fn the_limit_of_a_server_lies_in_the_bracket() {
 #[test]
 #[ignore = "wall clock: cargo xtask test"]
 fn a_graceful_stop_waits_for_slow_answers() {
-    let (bench, server) = (Bench::new(), slow_store(Duration::from_secs(3)));
+    let bench = Bench::new();
+    let server = slow_store(Duration::from_secs(3));
     let plan = format!(
         "system.endpoints = ['{}']
          client.timeout = '20s'
@@ -55,7 +57,8 @@ fn a_graceful_stop_waits_for_slow_answers() {
 #[test]
 #[ignore = "wall clock: cargo xtask test"]
 fn each_rate_is_measured_for_a_whole_visit() {
-    let (bench, server) = (Bench::new(), slow_store(Duration::ZERO));
+    let bench = Bench::new();
+    let server = slow_store(Duration::ZERO);
     let plan = format!(
         "system.endpoints = ['{}']
          workload.kind = 'scenario'

@@ -181,7 +181,8 @@ fn crashes_and_hangs_have_stacks() {
 fn the_cause_is_the_kill_in_the_middle_of_a_compaction() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);
-    let (bench, plan) = (Bench::new(), root().join("examples/compaction/wrong.toml"));
+    let bench = Bench::new();
+    let plan = root().join("examples/compaction/wrong.toml");
     let kill = "faults={ recover = '0s', at = [{ at = '1s', after = 'unlink', kind = 'kill', lasts = '100ms' }] }";
     let set = [kill, "seed=1", "system.env.LOG_LIMIT='10'", "phases.load=3s", "workload.keys=32"];
     bench.assize(&with_settings(&["run", plan.to_str().expect("a path")], &set)).expect(1);

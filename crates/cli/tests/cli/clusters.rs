@@ -163,7 +163,8 @@ fn the_stored_plan_runs_from_any_folder() {
     testkit::require!(&["python3"]);
     let bench = with_plan(Bench::new());
     bench.assize(&arguments(&["testbed=virtual"])).expect(0);
-    let (stored, digest) = (bench.path("runs/latest/plan.toml").canonicalize().unwrap(), bench.digest());
+    let stored = bench.path("runs/latest/plan.toml").canonicalize().unwrap();
+    let digest = bench.digest();
     bench.assize(&["run", stored.to_str().unwrap()]).expect(0);
     assert_eq!(bench.digest(), digest);
     bench.assize_in_root(&["run", stored.to_str().unwrap()]).expect(0);

@@ -37,7 +37,8 @@ const LONG: [&str; 5] = [
 ];
 
 fn bench() -> (Bench, RedisServer) {
-    let (bench, server) = (Bench::new(), RedisServer::start(&[]).unwrap());
+    let bench = Bench::new();
+    let server = RedisServer::start(&[]).unwrap();
     bench.write("plan.toml", &PLAN.replace("ADDRESS", &format!("127.0.0.1:{}", server.port)));
     (bench, server)
 }

@@ -104,7 +104,8 @@ fn schemes_of_hashing_are_compared_and_drawn() {
     assert!(drawn.starts_with("<svg") && drawn.ends_with("</svg>\n") && drawn.matches("% move").count() == 7);
     let told = bench.assize(&[&few[..], &["ring", "--json"]].concat()).expect(0).out;
     let told: serde_json::Value = serde_json::from_str(&told).expect("it is JSON");
-    let (moved, least) = (&told[0]["middle"]["joined"], &told[0]["join_share"]);
+    let moved = &told[0]["middle"]["joined"];
+    let least = &told[0]["join_share"];
     assert!(moved.as_f64() < Some(0.2) && (least.as_f64().expect("a share") - 1.0 / 11.0).abs() < 1e-9, "{told}");
     let planted = [&few[..], &["ring", "--bits", "12", "--bug", "point-taken"]].concat();
     bench.assize(&planted).expect(1).says(&["depends on the order in which the nodes joined"]);
@@ -252,7 +253,7 @@ fn every_plan_of_the_repository_is_built_in_and_parses() {
     let listed = &Bench::new().assize(&["list", "plans", "--json"]).expect(0).json()[0];
     let mut built_in: Vec<&str> =
         listed["plans"].as_array().unwrap().iter().filter_map(|it| it["name"].as_str()).collect();
-    built_in.retain(|name| registry::products::find_plan(name).is_none());
+    built_in.retain(|name| run::registry::products::find_plan(name).is_none());
     let mut files = Vec::new();
     for (folder, prefix) in [("plans", ""), ("plans/bench", "bench/"), ("plans/security", "security/")] {
         for file in std::fs::read_dir(root().join(folder)).expect("the plans").flatten() {

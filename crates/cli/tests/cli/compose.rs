@@ -62,7 +62,7 @@ pub fn use_compose_1(bench: &mut Bench, test: &str) -> bool {
 
 /// False if the test must be skipped, because the Compose that assize finds is Compose 1.
 pub fn has_todays_compose(test: &str) -> bool {
-    let mut compose = compose_system::ComposeProgram::find().expect("Compose").command();
+    let mut compose = deployments::compose::ComposeProgram::find().expect("Compose").command();
     let version = compose.args(["version", "--short"]).output().expect("it runs").stdout;
     !version.starts_with(b"1.") || testkit::report_missing(test, &["Compose 2 or later".into()])
 }
@@ -143,8 +143,10 @@ volumes:
 #[ignore = "one at a time: cargo xtask test"]
 fn what_exists_survives_and_nothing_is_left_after_kill_minus_nine() {
     let Some(image) = TestImage::import("what_exists_survives") else { return };
-    let (bench, name) = (Bench::exclusive(), image.0.as_str());
-    let (volume, taken) = (format!("--volume={name}:/v"), std::net::TcpListener::bind("127.0.0.1:0").expect("a port"));
+    let bench = Bench::exclusive();
+    let name = image.0.as_str();
+    let volume = format!("--volume={name}:/v");
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     docker(&["run", "--network=none", "--name", name, &volume, name, "sh", "-c", "echo old > /v/kept"]);
     let before = docker(&["inspect", "--format={{.Id}}", "--type=image", name]);
     std::fs::create_dir(bench.path("files")).expect("a folder");

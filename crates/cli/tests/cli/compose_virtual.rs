@@ -81,7 +81,8 @@ fn a_service_sees_what_it_sees_under_docker() {
     add_probes_of_owners(&bench);
     let logs = || ["probe", "below-init"].map(|name| read(&bench, &format!("runs/latest/nodes/{name}/log"))).concat();
     run(&bench, &[]).expect(0);
-    let (in_virtual_time, digest) = (logs(), bench.digest());
+    let in_virtual_time = logs();
+    let digest = bench.digest();
     run(&bench, &[]).expect(0);
     assert_eq!((logs(), bench.digest()), (in_virtual_time.clone(), digest));
     bench.assize(&["clean", "--images"]).expect(0).says(&["2 from the cache"]);
@@ -261,11 +262,9 @@ fn a_power_cut_loses_what_a_service_of_an_archive_has_not_synced() {
 #[ignore = "needs Docker: cargo xtask test"]
 fn a_restart_by_a_policy_is_on_the_timeline_also_without_logs() {
     let crashes_once = "command: sh -c 'test -e /data/ran && exec redis-server; echo >/data/ran; exit 3'";
-    let (file, plan) = (
-        WRITERS.replace("command: redis-server", crashes_once),
-        "endpoints = ['store:6379']\n\
-        [tests.ran]\nservice = 'store'\nwhen = 'after'\ncommand = 'test -e /data/ran'\n[report]\nlogs = false\n",
-    );
+    let file = WRITERS.replace("command: redis-server", crashes_once);
+    let plan = "endpoints = ['store:6379']\n\
+        [tests.ran]\nservice = 'store'\nwhen = 'after'\ncommand = 'test -e /data/ran'\n[report]\nlogs = false\n";
     let Some((bench, _image)) = project("a_restart_by_a_policy", &file, plan) else { return };
     run(&bench, &[]).expect(0);
     let row = r#""restart","store","store","","","has ended with exit code 3, and its restart policy"#;

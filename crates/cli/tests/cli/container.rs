@@ -23,7 +23,7 @@ fn entrypoint(bench: &Bench, arguments: &str) -> Command {
     let programs = Path::new(env!("CARGO_BIN_EXE_assize")).parent().expect("a folder");
     let script = format!(r#"mount --bind . . && cd "$PWD" && exec "$0" {arguments}"#);
     let mut command = Command::new("unshare");
-    command.args(["--map-root-user", "--mount", "sh", "-c", &script]).arg(root().join("container/entrypoint.sh"));
+    command.args(["--map-root-user", "--mount", "sh", "-c", &script]).arg(root().join("xtask/entrypoint.sh"));
     command.env("HOME", bench.path("state")).env("PATH", format!("{}:/usr/bin:/bin", programs.display()));
     command.env("XDG_RUNTIME_DIR", bench.path("state"));
     command.current_dir(bench.path(".")).stdin(Stdio::null());

@@ -167,7 +167,8 @@ fn an_assertion_that_is_never_flushed_arrives_or_leaves_the_run_unknown() {
         ("loopback", "./node", 1, "assertion failed: terms grow"),
         ("loopback", "sh hidden.sh", 2, "has not written all its assertions"),
     ] {
-        let (start, testbed) = (start_after(&format!("{command} & true")), format!("testbed={testbed}"));
+        let start = start_after(&format!("{command} & true"));
+        let testbed = format!("testbed={testbed}");
         run(&bench, "right", &[&start, &testbed, "faults={}", "phases.load=1s"]).expect(code).says(&[text]);
     }
 }

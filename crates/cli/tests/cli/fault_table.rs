@@ -61,7 +61,7 @@ fn every_fault_means_the_same_on_every_testbed() {
 fn every_kind_has_a_row_and_every_testbed_a_column() {
     let kinds = fault::FAULTS.iter().map(|kind| kind.name).chain(["command"]);
     assert_eq!(BTreeSet::from_iter(ROWS.iter().map(|row| row.kind)), kinds.collect());
-    let testbeds = registry::REGISTRY.listed_backends().map(|it| it.name.to_string()).filter(|name| name != "auto");
+    let testbeds = run::REGISTRY.listed_backends().map(|it| it.name.to_string()).filter(|name| name != "auto");
     assert_eq!(BTreeSet::from(TESTBEDS.map(Testbed::name)), testbeds.collect());
 }
 

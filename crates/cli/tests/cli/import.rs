@@ -25,7 +25,8 @@ POST /api/v2/orders [sid=abc] {"item": "mate", "count": 2, "note": "{gift}"}
 
 /// A shop on loopback. It reports each request, with its cookies and its body.
 fn serve() -> (u16, Receiver<String>) {
-    let (listener, (sender, requests)) = (TcpListener::bind("127.0.0.1:0").unwrap(), channel());
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let (sender, requests) = channel();
     let port = listener.local_addr().unwrap().port();
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
@@ -61,7 +62,7 @@ fn answer(reader: &mut BufReader<TcpStream>, requests: &Sender<String>) -> Optio
 }
 
 fn sample(name: &str) -> String {
-    std::fs::read_to_string(root().join("tools/import/testdata").join(name)).unwrap()
+    std::fs::read_to_string(root().join("crates/import/testdata").join(name)).unwrap()
 }
 
 fn run(bench: &Bench, arguments: &[&str]) -> CommandOutput {
@@ -72,7 +73,8 @@ fn run(bench: &Bench, arguments: &[&str]) -> CommandOutput {
 #[test]
 #[ignore = "wall clock: cargo xtask test"]
 fn a_jmeter_plan_sends_its_requests_and_its_results_are_jtl() {
-    let (bench, (port, requests)) = (Bench::new(), serve());
+    let bench = Bench::new();
+    let (port, requests) = serve();
     ["shop.jmx", "items.csv"].iter().for_each(|name| bench.write(name, &sample(name)));
     bench.assize(&["import", "shop.jmx", "-J", &format!("port={port}")]).expect(0).says(&["wrote shop.toml"]);
     bench.assize(&["import", "shop.jmx"]).refuses(64, &["exists already"]);
@@ -90,7 +92,8 @@ fn a_jmeter_plan_sends_its_requests_and_its_results_are_jtl() {
 #[test]
 #[ignore = "wall clock: cargo xtask test"]
 fn an_assertion_that_is_not_translated_prevents_a_pass_until_it_is_accepted() {
-    let (bench, (port, _requests)) = (Bench::new(), serve());
+    let bench = Bench::new();
+    let (port, _requests) = serve();
     let script = r#"<JSR223Assertion testname="paid"/><hashTree/><HTTPSamplerProxy"#;
     bench.write("shop.jmx", &sample("shop.jmx").replacen("<HTTPSamplerProxy", script, 1));
     bench.write("items.csv", &sample("items.csv"));
@@ -115,7 +118,8 @@ fn the_lines_of_a_data_file_may_end_in_carriage_returns() {
 #[test]
 #[ignore = "wall clock: cargo xtask test"]
 fn the_plan_of_a_recording_is_accepted() {
-    let (bench, (port, requests)) = (Bench::new(), serve());
+    let bench = Bench::new();
+    let (port, requests) = serve();
     bench.write("shop.har", &sample("shop.har").replace("https://shop.test", &format!("http://127.0.0.1:{port}")));
     bench.assize(&["import", "shop.har"]).expect(0);
     run(&bench, &["try", "shop.toml"]).says(&["GET /login"]);
@@ -125,7 +129,8 @@ fn the_plan_of_a_recording_is_accepted() {
 #[test]
 #[ignore = "wall clock: cargo xtask test"]
 fn the_plan_of_a_recording_sends_the_values_of_new_headers() {
-    let (bench, (port, requests)) = (Bench::new(), serve());
+    let bench = Bench::new();
+    let (port, requests) = serve();
     let entry = |method: &str, path: &str, sent: &[[&str; 2]], status: u16, got: &[[&str; 2]]| {
         let headers =
             |pairs: &[[&str; 2]]| Value::from_iter(pairs.iter().map(|it| json!({"name": it[0], "value": it[1]})));
@@ -163,7 +168,8 @@ DELETE /carts/82 [COOKIE]
 #[test]
 #[ignore = "wall clock: cargo xtask test"]
 fn a_value_is_taken_from_an_error_and_stays_secret() {
-    let (bench, (port, requests)) = (Bench::new(), serve());
+    let bench = Bench::new();
+    let (port, requests) = serve();
     let plan = r#"
         system = { endpoints = ["127.0.0.1:PORT"], settle = "0s" }
         load = { profile = "closed", processes = 1, iterations = 1 }

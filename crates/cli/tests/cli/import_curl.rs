@@ -148,11 +148,13 @@ fn compare(command: &str, requests: &Receiver<String>) -> Comparison {
 
 /// A server on loopback that reports each request.
 fn serve() -> (String, Receiver<String>) {
-    let (listener, (sender, requests)) = (TcpListener::bind("127.0.0.1:0").unwrap(), channel());
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let (sender, requests) = channel();
     let host = listener.local_addr().unwrap().to_string();
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
-            let (mut reader, sender) = (BufReader::new(stream), sender.clone());
+            let mut reader = BufReader::new(stream);
+            let sender = sender.clone();
             std::thread::spawn(move || while answer(&mut reader, &sender).is_some() {});
         }
     });

@@ -135,7 +135,8 @@ fn cut_short(bench: &Bench, marks: &Bench, testbed: &str, signal: Signal, phase:
     let send = if [Signal::INT, Signal::HUP].contains(&signal) { kill_process_group } else { kill_process };
     send(run_process(bench), signal).expect("it runs");
     wait_until(bench, || run.0.try_wait().expect("our child").is_some());
-    let (status, output) = (run.0.wait().expect("our child"), read("output"));
+    let status = run.0.wait().expect("our child");
+    let output = read("output");
     if signal == Signal::KILL {
         assert!(status.signal() == Some(9) || status.code() == Some(137), "{status}");
         bench.assize(&["clean"]).expect(0);
@@ -150,7 +151,8 @@ fn cut_short(bench: &Bench, marks: &Bench, testbed: &str, signal: Signal, phase:
 }
 
 fn all_outputs_show(bench: &Bench, phase: &Phase) {
-    let (verdict, code) = (phase.verdict, if phase.verdict == "invalid" { 1 } else { 2 });
+    let verdict = phase.verdict;
+    let code = if phase.verdict == "invalid" { 1 } else { 2 };
     // `report` comes last, because it writes what a killed run could not.
     let listed = &bench.assize(&["runs", "--format", "json"]).expect(0).out;
     assert!(listed.replace(' ', "").contains(&format!(r#""verdict":"{verdict}""#)), "{listed}");

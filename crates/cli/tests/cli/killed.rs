@@ -86,7 +86,8 @@ fn at_any_moment_every_recorded_transaction_reads_back_whole() {
         let strange: Vec<&String> = recorded.difference(&whole).take(3).collect();
         assert!(strange.is_empty(), "killed after {moment} of {length} bytes: {strange:#?}");
         // Of what was written, only the last may have no record yet.
-        let (read, written) = (sizes(&recorded).sum::<u64>(), written(&folder));
+        let read = sizes(&recorded).sum::<u64>();
+        let written = written(&folder);
         assert!(read + longest >= written, "killed after {written} bytes, of which {read} are left");
         std::fs::remove_dir_all(bench.path(&runs)).expect("removed");
     }

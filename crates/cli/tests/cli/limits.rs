@@ -11,11 +11,14 @@ use crate::bench::{Bench, CommandOutput};
 /// One register, a hundred clients that all overlap and write five values: far too hard for any
 /// search.
 fn hard() -> String {
-    let (mut rng, mut lines) = (Rng::new(base::Seed(1)), String::new());
+    let mut rng = Rng::new(base::Seed(1));
+    let mut lines = String::new();
     for round in 0..4 {
         for process in 0..100 {
-            let (sent, done) = (round * 1000 + rng.below(100), round * 1000 + 850 + rng.below(450));
-            let (expected, value) = (rng.below(5), rng.below(5));
+            let sent = round * 1000 + rng.below(100);
+            let done = round * 1000 + 850 + rng.below(450);
+            let expected = rng.below(5);
+            let value = rng.below(5);
             let what = match rng.below(4) {
                 0 => "\"f\":\"read\"".to_string(),
                 1 => "\"f\":\"write\"".to_string(),
@@ -37,7 +40,8 @@ fn hard() -> String {
 fn peak(bench: &Bench, arguments: &[&str]) -> (CommandOutput, u64) {
     let out = std::fs::File::create(bench.path("out")).expect("a file");
     let mut child = bench.command(arguments).stdout(out).spawn().expect("the binary runs");
-    let (told, mut most) = (format!("/proc/{}/status", child.id()), 0);
+    let told = format!("/proc/{}/status", child.id());
+    let mut most = 0;
     let status = loop {
         let status = std::fs::read_to_string(&told).unwrap_or_default();
         let peak =

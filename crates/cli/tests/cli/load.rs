@@ -35,7 +35,8 @@ fn load(bench: &Bench, url: &str, more: &[&str]) -> (i32, Value) {
 #[test]
 #[ignore = "one at a time: cargo xtask test"]
 fn a_url_is_loaded_at_a_rate_and_objectives_are_checked() {
-    let (bench, server) = (Bench::exclusive(), server());
+    let bench = Bench::exclusive();
+    let server = server();
     let url = format!("http://{}/slow", server.address);
     let (code, figures) =
         load(&bench, &url, &["--rate", "100/s", "--objective", "p50 < 25ms", "-H", "X-Greeting: hello"]);
@@ -48,7 +49,8 @@ fn a_url_is_loaded_at_a_rate_and_objectives_are_checked() {
 #[test]
 #[ignore = "wall clock: cargo xtask test"]
 fn an_interrupted_load_meets_no_objective() {
-    let (bench, server) = (Bench::new(), server());
+    let bench = Bench::new();
+    let server = server();
     let url = format!("http://{}/", server.address);
     let arguments = ["load", &url, "--rate", "20/s", "--warmup", "0s", "--objective", "p50 < 5s", "--report", "a.html"];
     let mut load = KillOnDrop(bench.command(&arguments).stdout(Stdio::piped()).spawn().expect("it runs"));
@@ -65,7 +67,8 @@ fn an_interrupted_load_meets_no_objective() {
 #[test]
 #[ignore = "one at a time: cargo xtask test"]
 fn errors_are_counted_by_their_status() {
-    let (bench, server) = (Bench::exclusive(), server());
+    let bench = Bench::exclusive();
+    let server = server();
     let (code, figures) = load(&bench, &format!("{}/broken", server.address), &["-c", "2", "-d", "text"]);
     assert_eq!((code, &figures["method"]), (1, &"POST".into()), "{figures}");
     assert!(figures["statuses"]["500"].as_u64() > Some(10) && figures["error_share"] == 1.0, "{figures}");
@@ -116,7 +119,8 @@ fn https_needs_a_trusted_certificate() {
     for believed in [&["--ca", "cert.pem"][..], &["--insecure"]] {
         let (code, figures) = load(&bench, &url, &[&["-c", "2"], believed].concat());
         assert_eq!(code, 0, "{figures}");
-        let (answers, bytes) = (figures["statuses"]["200"].as_u64(), figures["bytes"].as_u64());
+        let answers = figures["statuses"]["200"].as_u64();
+        let bytes = figures["bytes"].as_u64();
         assert!(answers > Some(5) && answers.map(|answers| answers * 50_000) == bytes, "{figures}");
     }
     let plan = STORE_OVER_TLS.replace("PORT", port.trim());
@@ -154,7 +158,8 @@ model = "linearizable"
 #[test]
 #[ignore = "one at a time: cargo xtask test"]
 fn several_servers_share_the_load() {
-    let (bench, servers) = (Bench::exclusive(), [server(), server()]);
+    let bench = Bench::exclusive();
+    let servers = [server(), server()];
     let [one, other] = servers.each_ref().map(|server| server.address.to_string());
     let (code, figures) = load(
         &bench,

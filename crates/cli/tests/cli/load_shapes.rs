@@ -22,7 +22,8 @@ step = [{ request = "GET /first", think = "500ms", p75 = "5s" }, { request = "GE
 
 /// Answers every request on a Unix socket, and keeps the lines of their heads.
 fn serve(bench: &Bench, socket: &str) -> Arc<Mutex<Vec<String>>> {
-    let (listener, lines) = (UnixListener::bind(bench.path(socket)).unwrap(), Arc::new(Mutex::new(Vec::new())));
+    let listener = UnixListener::bind(bench.path(socket)).unwrap();
+    let lines = Arc::new(Mutex::new(Vec::new()));
     let seen = Arc::clone(&lines);
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {

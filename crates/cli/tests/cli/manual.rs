@@ -90,7 +90,8 @@ fn with_checkout(test: &str) -> Option<(Bench, std::fs::File)> {
     if !testkit::available(test, &programs, false) || !testkit::docker_available(test) {
         return None;
     }
-    let (bench, images) = (Bench::new(), crate::applications::lock_checkout_images());
+    let bench = Bench::new();
+    let images = crate::applications::lock_checkout_images();
     run_script(&bench, "assize new example checkout; checkout/make-images.sh");
     Some((bench, images))
 }
@@ -147,7 +148,8 @@ fn the_plans_of_the_first_pages_are_read() {
 #[ignore = "needs jsonschema: cargo xtask test"]
 fn the_settings_in_all_guides_fit_the_schemas() {
     testkit::require!(&[VALIDATOR, "git"]);
-    let (bench, mut files) = (Bench::new(), Vec::new());
+    let bench = Bench::new();
+    let mut files = Vec::new();
     let is_plan = |block: &str| !block.contains("dependencies]") && !block.contains("[[resource]]");
     for page in tracked(&["README.md", "docs/guides/*.md", "docs/reference/*.md", ":!docs/reference/plan-*"]) {
         for (index, block) in blocks(&page, "toml").iter().enumerate().filter(|(_, it)| is_plan(it)) {

@@ -33,7 +33,8 @@ fn the_first_violation_ends_the_run() {
     let of = |kind: &'static str| events.iter().filter(move |event| event["event"] == kind);
     let violation = of("violation").next().expect("it is told while the load runs");
     let stopped = of("stopped").next().expect("and ends the run");
-    let (found, ended) = (violation["at"].as_f64(), stopped["at"].as_f64());
+    let found = violation["at"].as_f64();
+    let ended = stopped["at"].as_f64();
     assert!(found > Some(0.5) && found <= ended, "{violation} {stopped}");
     assert!(violation["because"].as_str().is_some_and(|because| because.contains("read")), "{violation}");
     assert_eq!((of("fault-began").count(), of("fault-ended").count()), (1, 1), "what was in force is healed");

@@ -2,7 +2,7 @@
 
 use crate::bench::Bench;
 
-const LIBRARY: &str = include_str!("../../../../tools/openapi/testdata/library.yaml");
+const LIBRARY: &str = include_str!("../../../import/testdata/openapi/library.yaml");
 const HEAD: &str = r#"
 seed = 1
 testbed = "virtual"
@@ -19,7 +19,7 @@ fn only_a_resource_that_is_gone_is_a_lost_write() {
     let bench = Bench::new();
     bench.write("library.py", include_str!("openapi/library.py"));
     let run = |resource: &str, bug: &str| {
-        let workload = ::openapi::draft_workload(LIBRARY, Some(resource)).expect("a draft");
+        let workload = import::openapi::draft_workload(LIBRARY, Some(resource)).expect("a draft");
         bench.write("plan.toml", &(HEAD.replace("BUG", bug) + &workload.sections));
         // The server fails its third request on purpose.
         bench.assize(&["run", "plan.toml", "--set", "objectives.error_share=5%"])

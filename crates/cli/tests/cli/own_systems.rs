@@ -135,7 +135,8 @@ fn a_system_that_does_not_answer_is_69() {
 /// Starts the right store; returns it and its address.
 fn start_store(bench: &Bench) -> (KillOnDrop, String) {
     let address = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("a port").to_string();
-    let (program, folder) = (root().join("examples/store/right.py"), bench.path("data"));
+    let program = root().join("examples/store/right.py");
+    let folder = bench.path("data");
     let mut command = Command::new("python3");
     command.arg(program).args([&address, &address]).arg(folder).stderr(Stdio::null());
     (KillOnDrop::listening(command, &address).expect("the store comes up"), address)

@@ -52,7 +52,7 @@ fn every_built_in_plan_is_run_by_a_test_here_or_by_the_suite_of_audits() {
     let audits = include_str!("../../../../suites/security.toml");
     let is_audited = |name: &&str| audits.contains(&format!("audit = \"{name}\""));
     let built_in: Vec<&str> =
-        registry::plans::PLANS.iter().map(|plan| plan.name).filter(|it| !is_audited(it)).collect();
+        run::registry::plans::PLANS.iter().map(|plan| plan.name).filter(|it| !is_audited(it)).collect();
     let tested: Vec<&str> = RUN_BY.iter().map(|(name, _)| *name).collect();
     assert_eq!(built_in, tested);
 }
@@ -196,7 +196,8 @@ fn commit_kv_waits_only_for_a_single_coordinator() {
         let gauges = metrics["gauges"].as_object().expect("gauges of nodes").values();
         gauges.filter_map(|gauges| gauges["longest_blocked_ms"].as_u64()).max().expect("a gauge")
     };
-    let (one, three) = (longest("system.coordinators=1"), longest("system.coordinators=3"));
+    let one = longest("system.coordinators=1");
+    let three = longest("system.coordinators=3");
     assert!((2_500..4_000).contains(&one) && three < 1_000, "dead for three seconds: {one} and {three} ms");
 }
 

@@ -40,7 +40,8 @@ fn bench() -> Bench {
 /// A plan of this workload against the stub.
 fn plan(bench: &Bench, workload: &Workload, flaw: &str) -> String {
     let stub = format!("python3 -S stub.py {} {flaw}", workload.object);
-    let (kind, rate) = (format!("workload.kind = '{}'\n", workload.name), "load.rate = '40/s'\n");
+    let kind = format!("workload.kind = '{}'\n", workload.name);
+    let rate = "load.rate = '40/s'\n";
     let program = format!(
         "system = {{ kind = 'command', start = 'sleep 1000', ready = 'true' }}\n\
          client = {{ kind = 'stdio', processes = 1, command = '{stub}' }}\n"

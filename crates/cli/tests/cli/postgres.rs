@@ -19,7 +19,8 @@ const NEEDS: &[&str] = &["pg_createcluster", "psql", "/usr/lib/python3/dist-pack
 #[ignore = "one at a time: cargo xtask test"]
 fn postgres_is_serializable_and_lets_writes_skew_below() {
     testkit::require!(NEEDS);
-    let (bench, runs) = (Bench::exclusive(), open_folder());
+    let bench = Bench::exclusive();
+    let runs = open_folder();
     let (code, results) = run(&bench, &runs, "serializable.toml");
     assert_eq!((code, &results["verdict"]), (0, &"valid".into()), "{}", results["reasons"]);
     assert_eq!(results["faults"][0]["proven"], true, "{}", results["faults"]);
@@ -62,9 +63,11 @@ fn postgres_repeats_in_virtual_time() {
 #[ignore = "one at a time: cargo xtask test"]
 fn kill_minus_nine_leaves_no_postgres() {
     testkit::require!(NEEDS, root = true);
-    let (bench, runs) = (Bench::exclusive(), open_folder());
+    let bench = Bench::exclusive();
+    let runs = open_folder();
     let examples = root().join("examples/postgres");
-    let (plan, client) = (examples.join("serializable.toml"), examples.join("client.py"));
+    let plan = examples.join("serializable.toml");
+    let client = examples.join("client.py");
     let command = format!("/usr/bin/python3 '{}' {{ip}} {{port}} serializable", client.display());
     bench.write("plan.toml", &format!("extends = {plan:?}\n[client]\ncommand = {command:?}\n"));
     let before = shared_memory();
@@ -86,7 +89,8 @@ fn kill_minus_nine_leaves_no_postgres() {
 fn a_user_who_is_not_there_or_may_not_enter_is_reported() {
     testkit::require!(&[], root = true);
     // The clone itself may be in a folder that others may not enter.
-    let (bench, open) = (Bench::new(), open_folder());
+    let bench = Bench::new();
+    let open = open_folder();
     let closed = open.path().join("closed");
     fs::create_dir(&closed).expect("a folder");
     fs::set_permissions(&closed, Permissions::from_mode(0o700)).expect("it is ours");
@@ -112,7 +116,8 @@ fn open_folder() -> TempDir {
 
 /// Runs a plan of the example.
 fn run(bench: &Bench, runs: &TempDir, plan: &str) -> (i32, Value) {
-    let (plan, folder) = (format!("examples/postgres/{plan}"), runs.path().display().to_string());
+    let plan = format!("examples/postgres/{plan}");
+    let folder = runs.path().display().to_string();
     let arguments = ["run", &plan, "--quiet", "--runs", &folder];
     let ended = CommandOutput::of(bench.command(&arguments).current_dir(root()).output().expect("it runs"));
     (ended.code, read_json(&runs.path().join("latest/results.json")))

@@ -31,11 +31,13 @@ fn mode(path: &Path) -> u32 {
 fn only_the_user_of_a_node_can_read_its_secrets() {
     testkit::require!(virtual time);
     // Another user must be able to reach it.
-    let (bench, shared) = (Bench::new(), tempfile::tempdir_in("/tmp").expect("a folder"));
+    let bench = Bench::new();
+    let shared = tempfile::tempdir_in("/tmp").expect("a folder");
     fs::set_permissions(shared.path(), fs::Permissions::from_mode(0o755)).expect("it is ours");
     bench.write("plan.toml", PLAN);
     bench.write("template", "password {env.OTHER}");
-    let (runs, snapshots) = (shared.path().join("runs"), shared.path().join("snapshots"));
+    let runs = shared.path().join("runs");
+    let snapshots = shared.path().join("snapshots");
     let set =
         ["system.user=nobody", "fixture.setup=['rm {dir}/up']", &format!("fixture.snapshots={}", snapshots.display())];
     let mut command = bench.command(&with_settings(&["run", "plan.toml"], &set));

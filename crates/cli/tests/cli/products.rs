@@ -1,6 +1,6 @@
 //! Tests the built-in products. A few quick ones run here; `cargo xtask accept products` runs all.
 
-use registry::products::PRODUCTS;
+use run::registry::products::PRODUCTS;
 
 use crate::bench::{Bench, root, with_settings};
 use crate::redirects::answering_nodes;
@@ -13,7 +13,7 @@ fn run(bench: &Bench, plan: &str, set: &[&str]) -> crate::bench::CommandOutput {
 #[test]
 fn every_file_of_a_product_is_built_in_and_every_plan_parses() {
     let names = |folder: &str| {
-        let entries = std::fs::read_dir(root().join("products").join(folder)).expect("a folder").flatten();
+        let entries = std::fs::read_dir(root().join("plans/products").join(folder)).expect("a folder").flatten();
         let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
         names.filter(|name| name != "__pycache__" && name != "README.md").collect::<std::collections::BTreeSet<_>>()
     };
@@ -27,7 +27,7 @@ fn every_file_of_a_product_is_built_in_and_every_plan_parses() {
         assert!(product.plans().any(|(_, plan)| plan.about().ends_with("`invalid`.")), "{} has no twin", product.name);
         for (name, file) in product.plans() {
             assert!(file.about().ends_with("`valid`.") || file.about().ends_with("`invalid`."), "{name}");
-            let (source, text) = registry::plans::find_text(&name).expect("built in");
+            let (source, text) = run::registry::plans::find_text(&name).expect("built in");
             let read = |name, text| run::read_plan(&run::PlanSource { name, text, ..Default::default() });
             let plan = read(&source, text).unwrap_or_else(|error| panic!("{error}"));
             assert_eq!((&plan.name, &plan.warnings), (&name, &Vec::new()));

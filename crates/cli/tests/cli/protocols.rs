@@ -39,7 +39,8 @@ fn websocket_works_in_templates_and_scenarios() {
 #[ignore = "needs grpc: cargo xtask test"]
 fn the_proto_file_reaches_agents_and_is_not_needed_afterwards() {
     require!(&[GRPCIO]);
-    let (bench, example) = (Bench::new(), root().join("examples/grpc"));
+    let bench = Bench::new();
+    let example = root().join("examples/grpc");
     let read = |name| std::fs::read_to_string(example.join(name)).unwrap();
     let plan = read("right.toml").replace("{plan_dir}", &example.display().to_string());
     bench.write("plan.toml", plan.split("[[faults").next().unwrap());

@@ -191,7 +191,8 @@ fn check_says_the_same_and_so_does_every_export(run: &GreenRun) {
 fn other_tools_get_every_operation_and_every_second(run: &GreenRun) {
     let folder = run.folder.display().to_string();
     let exported = |format: &str| run.bench.assize(&["export", &folder, "--format", format]).expect(0).out;
-    let (results, operations) = (results(&run.folder), exported("jsonl").lines().count());
+    let results = results(&run.folder);
+    let operations = exported("jsonl").lines().count();
     assert_eq!(exported("csv").lines().count(), operations + 1);
     let log = exported("hlog");
     let seconds = log.lines().filter(|line| line.starts_with(|first: char| first.is_ascii_digit())).count();

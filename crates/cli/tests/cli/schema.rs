@@ -25,7 +25,7 @@ pub fn tracked(patterns: &[&str]) -> Vec<String> {
 #[ignore = "needs jsonschema: cargo xtask test"]
 fn our_plans_and_suites_fit_the_schemas() {
     testkit::require!(&[VALIDATOR, "git"]);
-    let folders = ["plans", "products", "examples", "suites", "tools/import/testdata", "crates/cli/templates"];
+    let folders = ["plans", "examples", "suites", "crates/import/testdata", "crates/cli/templates"];
     let files = tracked(&folders).into_iter().filter(|file| file.ends_with(".toml") && !file.ends_with("Cargo.toml"));
     let files = Vec::from_iter(files.map(|file| root().join(file)));
     assert!(files.len() > 150, "{files:?}");

@@ -10,7 +10,8 @@ use crate::bench::{Bench, read_json, root};
 
 /// A store that keeps JSON and closes after each answer, as HTTP/1.0 has it, and what it was asked.
 fn json_store() -> (Server, Arc<Mutex<Vec<HttpRequest>>>) {
-    let (store, asked) = (Store::default(), Arc::new(Mutex::new(Vec::new())));
+    let store = Store::default();
+    let asked = Arc::new(Mutex::new(Vec::new()));
     let seen = asked.clone();
     let server = Server::start(move |asked| {
         seen.lock().expect("no panic").push(asked.clone());
@@ -37,7 +38,8 @@ const PUT: &str = "put = { request = 'PUT /{key}', body = '{\"value\": {value}}'
 #[test]
 #[ignore = "one at a time: cargo xtask test"]
 fn values_are_numbers_in_json_and_the_host_is_the_one_of_the_plan() {
-    let (bench, (server, asked)) = (Bench::exclusive(), json_store());
+    let bench = Bench::exclusive();
+    let (server, asked) = json_store();
     bench.write("plan.toml", &plan(&server, &format!("{GET}\n{PUT}"), "{ read = '50%', write = '50%' }"));
     bench.assize(&["run", "plan.toml", "--quiet"]).expect(0);
     let operations = &bench.results()["operations"];
@@ -56,7 +58,8 @@ fn values_are_numbers_in_json_and_the_host_is_the_one_of_the_plan() {
 #[test]
 #[ignore = "one at a time: cargo xtask test"]
 fn a_client_needs_to_do_only_what_is_asked() {
-    let (bench, (server, asked)) = (Bench::exclusive(), json_store());
+    let bench = Bench::exclusive();
+    let (server, asked) = json_store();
     for (client, mix, method) in [(GET, "{ read = '100%' }", "GET"), (PUT, "{ write = '100%' }", "PUT")] {
         bench.write("plan.toml", &plan(&server, client, mix));
         let ended = bench.assize(&["run", "plan.toml", "--quiet"]);
@@ -85,7 +88,8 @@ fn faults_reach_the_server_behind_a_shell() {
         let start = format!("system.start={}", start.replace("FOLDER", &folder));
         let faults = "faults.at=[{ at = '300ms', lasts = '500ms', kind = 'kill', target = 'n1' }, \
             { at = '1500ms', lasts = '500ms', kind = 'pause', target = 'n1' }]";
-        let (plan, runs) = (root().join("examples/store/right.toml").display().to_string(), bench.path("my runs"));
+        let plan = root().join("examples/store/right.toml").display().to_string();
+        let runs = bench.path("my runs");
         let runs = runs.display().to_string();
         let arguments = ["run", &plan, "--quiet", "--runs", &runs, "--set", &start, "--set", faults];
         let phases = ["--set", "phases.warmup=0s", "--set", "phases.load=3s"];

@@ -27,7 +27,8 @@ fn counts(results: &Value) -> (Vec<u64>, [Option<u64>; 2]) {
 #[ignore = "wall clock: cargo xtask test"]
 fn users_log_in_once_on_threads_on_agents_and_in_virtual_time() {
     testkit::require!(&["python3"]);
-    let (bench, mut digests) = (Bench::new(), Vec::new());
+    let bench = Bench::new();
+    let mut digests = Vec::new();
     for setting in ["client.threads=2", "load.agents=['local', 'local']", "testbed=virtual", "testbed=virtual"] {
         let (code, results) = bench.run_example("sessions/plan", 1, &[setting]);
         assert_eq!(code, 0, "{setting}: {}", results["reasons"]);

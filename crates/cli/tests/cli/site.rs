@@ -44,7 +44,8 @@ impl Served {
 
     /// The whole response; empty if the connection was reset.
     fn send(&self, request: &[u8]) -> String {
-        let (mut stream, mut response) = (TcpStream::connect(&self.address).expect("it listens"), Vec::new());
+        let mut stream = TcpStream::connect(&self.address).expect("it listens");
+        let mut response = Vec::new();
         stream.set_read_timeout(Some(Duration::from_secs(20))).expect("a timeout");
         let _ = stream.write_all(request).and_then(|()| stream.shutdown(std::net::Shutdown::Write));
         let _ = stream.read_to_end(&mut response);
@@ -101,7 +102,8 @@ fn a_browser_reaches_every_kind_of_page_also_in_an_export() {
     require!(&["chromium"]);
     let bench = Bench::exclusive();
     prepare(&bench);
-    let (served, mut browser) = (Served::start(&bench, &["serve"]), Browser::start(&bench.path("profile")));
+    let served = Served::start(&bench, &["serve"]);
+    let mut browser = Browser::start(&bench.path("profile"));
     let start = format!("http://{}{}/", served.address, served.root);
     browser.set_width(1280);
     click_through(&mut browser, &start);
@@ -160,7 +162,8 @@ fn a_run_in_progress_is_shown_until_it_is_killed() {
     let bench = Bench::exclusive();
     let mut run = bench.start(&["raft-kv"], &[]);
     run.wait_for("it sends", |event| event["event"] == "tick");
-    let (served, path) = (Served::start(&bench, &["serve"]), format!("/run/{}.html", run.run));
+    let served = Served::start(&bench, &["serve"]);
+    let path = format!("/run/{}.html", run.run);
     let page = served.get(&path);
     assert!(page.contains("In progress") && page.contains("refresh") && page.contains("nodes/n1/log"), "{page}");
     run.kill_minus_nine();

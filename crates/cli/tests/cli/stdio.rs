@@ -44,7 +44,8 @@ fn the_page_has_the_lines_of_every_workload() {
 }
 
 fn check_section(workload: &workload::Workload) {
-    let (name, examples) = (workload.name, examples(workload.name));
+    let name = workload.name;
+    let examples = examples(workload.name);
     for function in workload.functions {
         assert!(examples.iter().any(|(request, _)| request["f"] == function.name()), "{name} lacks {function}");
     }

@@ -1,5 +1,5 @@
 //! The runs and searches that earlier builds have stored still open. Each archive in `corpus/stored`
-//! has the plan `stale.toml`, one failed run of it, and a search of two runs with one failure.
+//! has the plan `stale.toml`, one failed run of it, and a search that ended at its first failure.
 
 use std::process::Command;
 
@@ -43,10 +43,13 @@ fn a_stored_search_resumes_with_its_runs_and_its_failure() {
         return;
     }
     for bench in unpacked_archives() {
+        let stored = std::fs::read_to_string(bench.path("runs/explore/latest/summary.json")).expect("a summary");
+        let stored: Value = serde_json::from_str(&stored).expect("JSON");
         let resume = "explore stale.toml --resume runs/explore/latest --for 1ms --minimize-for 0s --json";
         let output = bench.assize(&Vec::from_iter(resume.split(' '))).expect(1);
         let summary: Value = serde_json::from_str(&output.out).expect("a summary");
-        assert!(summary["runs"].as_u64() > Some(2), "{summary}");
-        assert_eq!(summary["failed_runs"][0]["number"], 1, "{summary}");
+        assert!(summary["runs"].as_u64() > stored["runs"].as_u64(), "{summary}");
+        assert!(!stored["failures"][0]["seed"].is_null(), "{stored}");
+        assert_eq!(summary["failures"][0]["seed"], stored["failures"][0]["seed"], "{summary}");
     }
 }

@@ -67,7 +67,8 @@ fn the_examples_run_from_any_folder() {
 #[ignore = "wall clock: cargo xtask test"]
 fn a_plan_that_changes_a_kind_leaves_out_the_settings_of_the_old_one() {
     testkit::require!(&["python3"]);
-    let (bench, base) = (Bench::new(), crate::bench::root().join("examples/store/right.toml"));
+    let bench = Bench::new();
+    let base = crate::bench::root().join("examples/store/right.toml");
     let extend = |changes: &str| {
         bench.write("plan.toml", &format!("extends = {base:?}\n{changes}"));
         bench.assize(&["try", "plan.toml"])

@@ -180,7 +180,9 @@ fn two_runs_are_the_same_or_differ_at_a_node_and_a_moment() {
         assert!(ended.code <= 2, "{}", ended.err);
         format!("{runs}/latest")
     };
-    let (a, b, c) = (own("1", "a"), own("1", "b"), own("2", "c"));
+    let a = own("1", "a");
+    let b = own("1", "b");
+    let c = own("2", "c");
     let same = bench.assize(&["check", &a, "--same-as", &b]).expect(0);
     assert!(same.out.starts_with("the same: "), "{}", same.out);
     let differ = bench.assize(&["check", &a, "--same-as", &c]).expect(1);

@@ -71,7 +71,8 @@ fn the_stored_plan_has_the_date_that_today_stood_for() {
     run(&bench, "plan.toml --set virtual.date=\"2001-02-03\"");
     assert!(read(&bench, "nodes/n1/log").starts_with("2001-02-03T00\n"));
     run(&bench, "plan.toml --set virtual.date=today");
-    let (log, plan) = (read(&bench, "nodes/n1/log"), read(&bench, "plan.toml"));
+    let log = read(&bench, "nodes/n1/log");
+    let plan = read(&bench, "plan.toml");
     assert!(plan.contains(&format!("date = \"{}:", &log[..13])), "{log}{plan}");
 }
 

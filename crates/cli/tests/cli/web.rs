@@ -106,7 +106,8 @@ fn a_user_keeps_cookies_and_follows_redirects_and_links_like_a_browser() {
 #[test]
 #[ignore = "wall clock: cargo xtask test"]
 fn a_redirect_goes_to_the_node_that_it_names_and_not_for_ever() {
-    let (bench, leader) = (Bench::new(), Site::with_pages(&[("/loop", "302\nLocation: /loop", "")]));
+    let bench = Bench::new();
+    let leader = Site::with_pages(&[("/loop", "302\nLocation: /loop", "")]);
     let address = leader.server.address;
     let follower = Site::start(move |asked| (format!("307\nLocation: http://{address}{}", asked.path), Vec::new()));
     follower.plan(&bench, "", &["request = 'POST /write'\nbody = 'x'", "request = 'GET /loop'"]);
@@ -124,7 +125,8 @@ fn compressed_answers_are_checked_and_exports_name_the_steps() {
         gzip.write_all(br#"{"price": 20.0}"#).expect("written");
         ("200\nContent-Encoding: gzip".into(), gzip.finish().expect("written"))
     });
-    let (bench, step) = (Bench::new(), "request = 'GET /{unique}'\nname = 'look'\ncheck.json = { '/price' = 20.0 }");
+    let bench = Bench::new();
+    let step = "request = 'GET /{unique}'\nname = 'look'\ncheck.json = { '/price' = 20.0 }";
     site.plan(&bench, "", &[step, step]);
     run(&bench, &[]).expect(0);
     run(&bench, &[]).expect(0);
@@ -139,7 +141,8 @@ fn compressed_answers_are_checked_and_exports_name_the_steps() {
 #[test]
 #[ignore = "wall clock: cargo xtask test"]
 fn rows_that_are_no_users_are_left_out_or_refused() {
-    let (bench, site) = (Bench::new(), Site::with_pages(&[]));
+    let bench = Bench::new();
+    let site = Site::with_pages(&[]);
     site.plan(&bench, "workload.data.d.file = 'rows'", &["request = 'PUT /{d.id}'\nbody = '[{d.price}]'"]);
     bench.write("rows", "sep=;\nPrices of May\n\nid;price\n;EUR\ntea;1.50\nTotal;1.50\n");
     let out = run(&bench, &[]).expect(0).out;
@@ -206,7 +209,8 @@ fn secret_values_that_are_checked_keep_their_equality() {
 #[test]
 #[ignore = "wall clock: cargo xtask test"]
 fn variables_work_in_endpoints_templates_and_commands() {
-    let (bench, site) = (Bench::new(), Site::start(|asked| ("500".into(), asked.path.clone().into())));
+    let bench = Bench::new();
+    let site = Site::start(|asked| ("500".into(), asked.path.clone().into()));
     let client = "client.get = { request = 'GET /{key}?k={env.KEY}', headers = ['X: {env.KEY}'] }\n\
                   workload.mix.read = '100%'\nload.rate = '20/s'\nphases = { warmup = '0s', load = '300ms', settle = '0s', final_reads = false }";
     let address = site.server.address.to_string();
@@ -235,7 +239,8 @@ fn variables_work_in_endpoints_templates_and_commands() {
 #[test]
 #[ignore = "wall clock: cargo xtask test"]
 fn load_takes_a_host_credentials_inclusive_limits_and_large_bodies() {
-    let (bench, site) = (Bench::new(), Site::start(|_| ("200".into(), vec![0; 65 << 20])));
+    let bench = Bench::new();
+    let site = Site::start(|_| ("200".into(), vec![0; 65 << 20]));
     let url = format!("http://me:a-value@{}/", site.server.address);
     let pace = ["-R", "1/s", "-c", "1", "-z", "1s", "--warmup", "0s", "--timeout", "30s", "--json"];
     let ended =

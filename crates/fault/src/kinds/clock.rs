@@ -65,8 +65,10 @@ pub struct Clock {
 
 impl Clock {
     fn read(table: &Table<'_>, ahead: Duration, fast: f64) -> Option<Arc<dyn FaultEffect>> {
-        let (ahead, behind) = (table.or("ahead", ahead), table.or_declared::<Duration>(CLOCK.options, "behind"));
-        let (Share(fast), Share(slow)) = (table.or("fast", Share(fast)), table.or_declared(CLOCK.options, "slow"));
+        let ahead = table.or("ahead", ahead);
+        let behind = table.or_declared::<Duration>(CLOCK.options, "behind");
+        let Share(fast) = table.or("fast", Share(fast));
+        let Share(slow) = table.or_declared(CLOCK.options, "slow");
         if slow > 0.9 {
             table.error(
                 "slow",

@@ -74,7 +74,8 @@ impl FileDamage {
     /// Whether the file with this path, relative to the node's folder, may be chosen.
     pub fn matches(&self, path: &str) -> bool {
         let Some(pattern) = &self.file else { return true };
-        let (path, pattern) = (format!("/{path}"), format!("/{pattern}"));
+        let path = format!("/{path}");
+        let pattern = format!("/{pattern}");
         let mut parts = pattern.rsplit('*');
         let before_last = parts.next().and_then(|last| path.strip_suffix(last));
         before_last.and_then(|rest| parts.try_fold(rest, |rest, part| Some(&rest[..rest.rfind(part)?]))).is_some()

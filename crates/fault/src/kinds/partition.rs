@@ -95,7 +95,8 @@ fn reset(table: &Table<'_>) -> bool {
 
 impl FaultEffect for Partition {
     fn actions(&self, context: &mut FaultContext<'_>) -> Vec<FaultAction> {
-        let (targets, cluster) = (context.targets, context.cluster);
+        let targets = context.targets;
+        let cluster = context.cluster;
         let links = match self.shape {
             PartitionShape::Isolate => both_ways(targets, &cluster.others(targets)),
             PartitionShape::Halves => {

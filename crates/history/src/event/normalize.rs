@@ -19,7 +19,8 @@ impl Events {
             self.rows = self.rows.iter().flat_map(with_invocation).collect();
         }
         if self.functions().any(|name| name == "drain") && self.functions().any(|name| name == "dequeue") {
-            let (drain, dequeue) = (self.arena.symbol("drain"), self.arena.symbol("dequeue"));
+            let drain = self.arena.symbol("drain");
+            let dequeue = self.arena.symbol("dequeue");
             self.split_drains(drain, dequeue);
         }
     }
@@ -27,7 +28,8 @@ impl Events {
     fn split_drains(&mut self, drain: Symbol, dequeue: Symbol) {
         let mut clients: BTreeMap<u32, ProcessProgress> = BTreeMap::new();
         // The invocations to insert, each with the row that it follows, and the rows to remove.
-        let (mut added, mut removed) = (Vec::new(), Vec::new());
+        let mut added = Vec::new();
+        let mut removed = Vec::new();
         for at in 0..self.rows.len() {
             let row = self.rows[at];
             if row.process == NO_PROCESS {
@@ -50,7 +52,8 @@ impl Events {
                     client.in_drain = true;
                 }
                 (_, None) if previous.in_drain && (row.function == drain || row.function == dequeue) => {
-                    let (time, nil) = (self.rows[previous.last].time, ArenaPos::NIL);
+                    let time = self.rows[previous.last].time;
+                    let nil = ArenaPos::NIL;
                     added.push((previous.last, Row { kind: EventKind::Invoke, value: nil, error: nil, time, ..row }));
                 }
                 _ => {}

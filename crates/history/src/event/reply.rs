@@ -44,11 +44,13 @@ impl ReplyValidator {
     /// The mismatch in an `ok` completion, if any.
     #[inline]
     pub(super) fn mismatch(&mut self, invocation: Event<'_>, completion: Event<'_>) -> Option<String> {
-        let (key, other_key) = (invocation.key(), completion.key());
+        let key = invocation.key();
+        let other_key = completion.key();
         if !key.is_nil() && !other_key.is_nil() && !key.same(other_key) {
             return Some(format!("expected the key `{}` that was invoked, not `{}`", key.quoted(), other_key.quoted()));
         }
-        let (argument, result) = (invocation.value(), completion.value());
+        let argument = invocation.value();
+        let result = completion.value();
         if argument.is_nil() || argument.is_identical(result) {
             return None;
         }
@@ -68,7 +70,8 @@ impl ReplyValidator {
                 return Some(count_mismatch(argument, if result.is_sequence() { index } else { 0 }));
             };
             let mut actual = reply.items();
-            let (key, value) = (parts.next(), parts.next());
+            let key = parts.next();
+            let value = parts.next();
             let is_match = reply.is_sequence()
                 && actual.next().is_some_and(|it| it.same(name))
                 && (kind == MicroOpShape::Poll || same(actual.next(), key))
@@ -88,7 +91,8 @@ impl ReplyValidator {
 }
 
 fn update_mismatch(invocation: Event<'_>, result: Value<'_>) -> Option<String> {
-    let (function, argument) = (invocation.function(), invocation.value());
+    let function = invocation.function();
+    let argument = invocation.value();
     // A run records whatever the system returned, such as the new total of a counter.
     let is_from_assize = || ["node", "phase"].iter().all(|field| invocation.extra().get(field).is_some());
     let was_present = ["add", "remove"].contains(&function) && result.word() == Some("false");

@@ -285,7 +285,8 @@ impl ShortText {
         if bytes.is_empty() || bytes.len() > 7 {
             return None;
         }
-        let (mut word, mut at) = (0, bytes.len());
+        let mut word = 0;
+        let mut at = bytes.len();
         while at > 0 {
             at -= 1;
             word = word << 8 | bytes[at] as u64;
@@ -484,9 +485,10 @@ impl<'a> Value<'a> {
         if !self.tokens.iter().any(|token| token.tag() == MAP) {
             return self.tokens.iter().map(canonical).collect();
         }
-        let mut entries: Vec<Vec<u64>> = match self.is_map() {
-            true => self.pairs().map(|(key, value)| [key.words(), value.words()].concat()).collect(),
-            false => self.items().map(Value::words).collect(),
+        let mut entries: Vec<Vec<u64>> = if self.is_map() {
+            self.pairs().map(|(key, value)| [key.words(), value.words()].concat()).collect()
+        } else {
+            self.items().map(Value::words).collect()
         };
         if self.is_map() {
             entries.sort_unstable();

@@ -60,7 +60,8 @@ fn add_by_header(events: &mut Events, header: &Header, line: &str, at: usize) ->
     }
     let key = parse_value(events, &mut Scanner::new(cell("key"), Notation::Edn), at)?;
     let row = &mut events.rows[index];
-    (row.key, row.time) = (key, cell("time").parse().unwrap_or(row.time));
+    row.key = key;
+    row.time = cell("time").parse().unwrap_or(row.time);
     Ok(cell("index").parse().ok())
 }
 

@@ -31,9 +31,11 @@ pub(super) fn read_bincode(bytes: &[u8]) -> Result<Events, EventError> {
             let begin = reader.at;
             for _ in 0..reader.length("the number of operations", 18)? {
                 let write = reader.flag("whether it writes")?;
-                let (key, value) = (reader.word("the variable")?, reader.word("the value")?);
+                let key = reader.word("the variable")?;
+                let value = reader.word("the value")?;
                 if reader.flag("whether it succeeded")? {
-                    let (key, value) = (builder.unsigned(key), builder.unsigned(value));
+                    let key = builder.unsigned(key);
+                    let value = builder.unsigned(value);
                     builder.operations.push(Operation { write, key, value });
                 }
             }

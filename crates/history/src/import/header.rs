@@ -67,7 +67,9 @@ impl Header {
 
 /// The text up to the first blank outside brackets and quotes, and what follows it.
 fn first_cell(text: &str) -> (&str, &str) {
-    let (mut depth, mut quoted, mut escaped) = (0, false, false);
+    let mut depth = 0;
+    let mut quoted = false;
+    let mut escaped = false;
     let end = text.find(|character: char| {
         match character {
             _ if std::mem::take(&mut escaped) => {}

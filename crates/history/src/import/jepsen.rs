@@ -304,7 +304,9 @@ impl ChunkParser<'_, '_> {
         let mut row = Row::new(self.view.base + begin, kind, function, process);
         row.value_offset = u32::try_from(fields.value_at - begin).unwrap_or(0);
         row.time = fields.time.unwrap_or(row.time);
-        (row.value, row.key, row.error) = (fields.value, fields.key, fields.error);
+        row.value = fields.value;
+        row.key = fields.key;
+        row.error = fields.error;
         if fields.extra.iter().any(Option::is_some) {
             row.extra = self.mark()?;
             self.push_extra(&fields.extra);

@@ -67,7 +67,8 @@ impl KeyCache {
 
     #[inline(never)]
     fn read(&mut self, scanner: &mut Scanner<'_>, previous: usize, begin: usize) -> Scan<Option<usize>> {
-        let (from, text) = (scanner.at, scanner.peek_16());
+        let from = scanner.at;
+        let text = scanner.peek_16();
         if scanner.next_key(begin)?.is_none() {
             return Ok(None);
         }

@@ -24,7 +24,9 @@ fn lines_in(mut text: impl Read, offsets: &[usize]) -> std::io::Result<Vec<usize
     order.sort_unstable_by_key(|i| offsets[*i]);
     let mut order = order.into_iter().peekable();
     let mut lines = vec![0; offsets.len()];
-    let (mut chunk, mut begin, mut line) = (vec![0; 1 << 16], 0, 1);
+    let mut chunk = vec![0; 1 << 16];
+    let mut begin = 0;
+    let mut line = 1;
     while order.peek().is_some() {
         let length = text.read(&mut chunk)?;
         if length == 0 {

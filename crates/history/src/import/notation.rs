@@ -552,7 +552,8 @@ fn unusual_integer(word: &str) -> Option<i64> {
     } else if let Some((radix, digits)) = digits.split_once(['r', 'R']) {
         in_radix(digits, radix.parse().ok().filter(|radix| (2..=36).contains(radix))?)?
     } else if let Some((numerator, denominator)) = digits.split_once('/') {
-        let (numerator, denominator) = (in_radix(numerator, 10)?, in_radix(denominator, 10)?);
+        let numerator = in_radix(numerator, 10)?;
+        let denominator = in_radix(denominator, 10)?;
         (numerator.checked_rem(denominator)? == 0).then(|| numerator / denominator)?
     } else {
         // From 2^53 on, a float may have been rounded.

@@ -170,7 +170,9 @@ fn plume_line(line: &str, builder: &mut SessionBuilder) -> Option<(Operation, At
     let write = is_write(function.trim())?;
     let mut fields = rest.strip_suffix(')')?.split(',').map(str::trim);
     let mut number = || builder.number(fields.next()?);
-    let (key, value, session) = (number()?, number()?, number()?);
+    let key = number()?;
+    let value = number()?;
+    let session = number()?;
     // AWDIT ignores further fields.
     Some((Operation { write, key, value }, session, fields.next()?.parse().ok()?))
 }
@@ -213,7 +215,8 @@ fn awdit_operation(rest: &mut &str, builder: &mut SessionBuilder) -> Option<Oper
         &text[..end]
     };
     let write = is_write(word())?;
-    let (key, value) = (builder.number(word())?, builder.number(word())?);
+    let key = builder.number(word())?;
+    let value = builder.number(word())?;
     *rest = rest.trim_start_matches(|character| !['-', '='].contains(&character));
     Some(Operation { write, key, value })
 }

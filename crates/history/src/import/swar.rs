@@ -17,7 +17,8 @@ const fn zero_bytes(word: u64) -> u64 {
 /// The index of the first `a` or `b`.
 #[inline]
 pub(super) fn find_either(bytes: &[u8], a: u8, b: u8) -> Option<usize> {
-    let (all_a, all_b) = (splat(a), splat(b));
+    let all_a = splat(a);
+    let all_b = splat(b);
     let mut chunks = bytes.chunks_exact(8);
     let mut at = 0;
     for chunk in &mut chunks {

@@ -31,7 +31,8 @@ pub fn from_events(events: &Events) -> Result<Objects, EventError> {
         polls_name_offsets: polls_name_offsets(events),
         ..ObjectReader::default()
     };
-    let (mut history, mut list) = (Objects::default(), Vec::new());
+    let mut history = Objects::default();
+    let mut list = Vec::new();
     history.calls.reserve(operations.len());
     for pair in operations.iter() {
         list.clear();
@@ -210,7 +211,8 @@ impl<'a> ObjectReader<'a> {
             Acquire => call.result = result.integer().unwrap_or(NOTHING),
             Inspect => {
                 if let Some([leader, term]) = result.tuple() {
-                    (call.argument, call.result) = (self.number(leader), self.number(term));
+                    call.argument = self.number(leader);
+                    call.result = self.number(term);
                 }
             }
             Read | Drain | Watch if result.is_sequence() || result.is_map() => {

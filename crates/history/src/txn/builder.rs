@@ -138,7 +138,8 @@ impl Builder {
     /// Adds a list read of the `prefix_len` elements at `from`, followed by `rest`. Returns the start
     /// of its elements.
     pub(super) fn read_list_like(&mut self, key: u32, from: u32, prefix_len: usize, rest: &[u32]) -> u32 {
-        let (at, from) = (self.transactions.elements.len() as u32, from as usize);
+        let at = self.transactions.elements.len() as u32;
+        let from = from as usize;
         self.transactions.elements.extend_from_within(from..from + prefix_len);
         self.transactions.elements.extend_from_slice(rest);
         self.push(MicroOpKind::ReadList, key, at, (prefix_len + rest.len()) as u32);
@@ -249,7 +250,8 @@ fn permuted(mut transactions: Transactions, permutation: &[u32]) -> Transactions
     transactions.sent = pick(&transactions.sent, permutation);
     transactions.done = pick(&transactions.done, permutation);
     transactions.outcome = pick(&transactions.outcome, permutation);
-    (transactions.ops, transactions.first) = (ops, first);
+    transactions.ops = ops;
+    transactions.first = first;
     transactions
 }
 

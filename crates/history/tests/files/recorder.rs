@@ -136,7 +136,8 @@ fn a_kill_loses_nothing_that_was_claimed() {
 fn truth(operations: u64) {
     let dir = tempfile::tempdir().unwrap();
     let threads = std::thread::available_parallelism().map_or(2, |n| n.get() as u64).clamp(2, 16);
-    let (epoch, tickets) = (Instant::now(), AtomicU64::new(0));
+    let epoch = Instant::now();
+    let tickets = AtomicU64::new(0);
     let now = || 1 + epoch.elapsed().as_nanos() as u64;
     let client = |thread: u64| {
         let mut recorder = Recorder::create(dir.path(), thread as u16, &ClockDomain::default()).unwrap();

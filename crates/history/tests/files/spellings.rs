@@ -142,7 +142,8 @@ fn a_completion_must_not_contradict_its_invocation() {
 #[test]
 fn a_number_and_its_text_are_two_keys() {
     for number in ["1", "-1", "4000000000"] {
-        let (a, b) = (format!("[{number} 5]"), format!("[\"{number}\" 5]"));
+        let a = format!("[{number} 5]");
+        let b = format!("[\"{number}\" 5]");
         let text = edn("write", &a, &a) + &edn("write", &b, &b) + &edn("read", "[0 nil]", "[0 nil]");
         let registers = history::edn::parse(&text).expect("registers");
         let names = [0, 1].map(|at| registers.key_name(registers.operations.key[at]));

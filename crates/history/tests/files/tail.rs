@@ -9,7 +9,9 @@ use base::{NodeId, ProcessId, Time};
 use history::{Claim, ClockDomain, Completion, ErrorKind, History, Phase, Recorder, Request, Slot, TailEvent};
 
 fn claim(process: u32, value: u64, sent: u64) -> Claim {
-    let (process, node, due) = (ProcessId(process), NodeId(0), Time(sent));
+    let process = ProcessId(process);
+    let node = NodeId(0);
+    let due = Time(sent);
     Claim { process, node, request: Request::write(0, value), due, sent: due, phase: Phase::Load }
 }
 
@@ -61,7 +63,8 @@ fn a_tail_follows_a_writer_at_full_speed() {
     let dir = tempfile::tempdir().unwrap();
     let mut recorder = Recorder::create(dir.path(), 0, &ClockDomain::default()).unwrap();
     let mut tail = recorder.tail();
-    let (epoch, over) = (Instant::now(), AtomicBool::new(false));
+    let epoch = Instant::now();
+    let over = AtomicBool::new(false);
     let now = || 1 + epoch.elapsed().as_nanos() as u64;
     let mut told: Vec<TailEvent> = Vec::new();
     std::thread::scope(|scope| {
@@ -85,7 +88,9 @@ fn a_tail_follows_a_writer_at_full_speed() {
     recorder.finish().unwrap();
 
     let mut open: BTreeMap<u32, (Request, Time)> = BTreeMap::new();
-    let (mut last, mut late, mut seen) = (Time(0), 0, Vec::new());
+    let mut last = Time(0);
+    let mut late = 0;
+    let mut seen = Vec::new();
     for event in told {
         match event {
             TailEvent::Invoked { slot, request, at, .. } => {

@@ -65,7 +65,8 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
         self.count(&completion, Some(done.since(operation.due)));
         if answered {
             self.report.service.record(done.since(operation.sent).as_nanos() as u64);
-            let (stats, first_byte) = (&mut self.engine.network.stats, operation.first_byte.unwrap_or(done));
+            let stats = &mut self.engine.network.stats;
+            let first_byte = operation.first_byte.unwrap_or(done);
             stats.first_byte.record(first_byte.since(operation.sent.max(connected)).as_nanos() as u64);
             stats.transfer.record(done.since(first_byte).as_nanos() as u64);
             self.report.answered_in_time += u64::from(done <= self.source.end());

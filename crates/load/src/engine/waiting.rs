@@ -80,7 +80,8 @@ impl<W: Transport> ActiveStage<'_, '_, W> {
             std::hint::spin_loop();
         }
         // A response without a timestamp may have arrived at any moment of the sleep.
-        (self.readable_since, self.awake_since) = (now, self.engine.network.now());
+        self.readable_since = now;
+        self.awake_since = self.engine.network.now();
         self.invoke_all(self.awake_since)?;
         self.engine.network.wait(Duration::ZERO)
     }

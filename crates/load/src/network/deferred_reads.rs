@@ -18,7 +18,8 @@ const EAGER_READ_PERIOD: Duration = Duration::from_secs(1);
 impl<W: Transport> Network<W> {
     /// Turns receive timestamps on or off.
     pub(crate) fn set_timestamps(&mut self, wanted: bool) {
-        (self.wants_timestamps, self.is_timestamped) = (wanted, false);
+        self.wants_timestamps = wanted;
+        self.is_timestamped = false;
         for link in &self.connections {
             if let ConnectionState::Connecting(end) | ConnectionState::Up(end) = &link.state {
                 self.transport.note_arrivals(end, wanted);
@@ -45,7 +46,9 @@ impl<W: Transport> Network<W> {
         if self.effects.effects.iter().any(has_more) {
             self.read_eagerly();
         }
-        let (before, endpoint, connected) = (self.completed.len(), self.endpoint(node), self.ready_since(group, node));
+        let before = self.completed.len();
+        let endpoint = self.endpoint(node);
+        let connected = self.ready_since(group, node);
         self.perform_effects(group, now)?;
         for completion in &mut self.completed[before..] {
             completion.node.get_or_insert(endpoint);

@@ -10,7 +10,8 @@ use crate::transport::Transport;
 impl<W: Transport> Network<W> {
     /// A connection has come up.
     pub(super) fn time_connect(&mut self, connection: u32) {
-        let (now, link) = (self.transport.now(), &mut self.connections[connection as usize]);
+        let now = self.transport.now();
+        let link = &mut self.connections[connection as usize];
         self.stats.connect.record(now.since(std::mem::replace(&mut link.since, now)).as_nanos() as u64);
         link.is_handshaking = matches!(&link.state, ConnectionState::Up(end) if self.transport.is_handshaking(end));
         if std::mem::take(&mut link.was_lost) {
@@ -20,7 +21,8 @@ impl<W: Transport> Network<W> {
 
     /// A connection has been read during its TLS handshake.
     pub(super) fn time_handshake(&mut self, connection: u32) {
-        let (now, link) = (self.transport.now(), &mut self.connections[connection as usize]);
+        let now = self.transport.now();
+        let link = &mut self.connections[connection as usize];
         if matches!(&link.state, ConnectionState::Up(end) if !self.transport.is_handshaking(end)) {
             self.stats.tls.record(now.since(std::mem::replace(&mut link.since, now)).as_nanos() as u64);
             link.is_handshaking = false;

@@ -227,7 +227,8 @@ impl<F: Fn(u64) -> Reply> Loop<F> {
         let now = Instant::now();
         self.first.get_or_insert(now);
         let mut words = line.split(' ');
-        let (id, argument) = (words.next().unwrap(), words.next().unwrap());
+        let id = words.next().unwrap();
+        let argument = words.next().unwrap();
         match (self.script)(argument.parse().unwrap()) {
             Reply::After(service) => self.due.push(Reverse((now + service, peer, id.parse().unwrap()))),
             Reply::InTwoParts => {

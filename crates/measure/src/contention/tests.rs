@@ -42,7 +42,8 @@ fn load(rate: u64, answer: impl Fn(f64) -> Result<f64, ErrorKind>) -> Vec<Operat
             Ok(millis) => (due + Duration::from_secs_f64(millis / 1e3), Completion::ok(NIL)),
             Err(error) => (Time::MAX, Completion::info(error)),
         };
-        let (process, request) = (ProcessId(index as u32), Request::write(0, index + 1));
+        let process = ProcessId(index as u32);
+        let request = Request::write(0, index + 1);
         Operation { process, node: NodeId(0), request, due, sent: due, done, completion, phase: Phase::Load }
     };
     (0..10 * rate).map(operation).collect()

@@ -114,7 +114,8 @@ impl BadOperations {
     fn lasts(&self, first: usize, end: usize, min_share: f64) -> bool {
         let border = |quarter: usize| first + (end - first) * quarter / 4;
         let has_its_share = |quarter: usize| {
-            let (from, to) = (border(quarter), border(quarter + 1));
+            let from = border(quarter);
+            let to = border(quarter + 1);
             let bad = self.bad[to] - self.bad[from];
             bad > 0 && bad as f64 >= min_share * (self.due[to] - self.due[from]) as f64
         };

@@ -61,9 +61,10 @@ fn redact_json(json: &str) -> String {
         out.push_str(&rest[..at]);
         rest = &rest[at..];
         if !rest.starts_with('"') {
-            match rest.starts_with('{') {
-                true => fields.push(String::new()),
-                false => drop(fields.pop()),
+            if rest.starts_with('{') {
+                fields.push(String::new())
+            } else {
+                drop(fields.pop())
             }
             out.push_str(&rest[..1]);
             rest = &rest[1..];

@@ -255,7 +255,9 @@ impl Codec for Request {
     fn read_from(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let index: usize = reader.small("function")?;
         let function = *Function::ALL.get(index).ok_or_else(|| DecodeError(format!("request of function {index}")))?;
-        let (key, argument, expected) = (reader.small("key")?, reader.number()?, reader.number()?);
+        let key = reader.small("key")?;
+        let argument = reader.number()?;
+        let expected = reader.number()?;
         let request = Request { function, key, argument, expected, size: reader.small("size")? };
         reader.slice(padding(&request) as u64).map(|_| request)
     }

@@ -123,7 +123,8 @@ impl ClusterRecord {
     /// Brings the terms of a server's log up to date, and returns the first index that is new.
     pub(super) fn mirror(&mut self, node: NodeId, now: &ReplicaStatus, server: &dyn LogReplica) -> u64 {
         let recorded = &mut self.nodes[node.index()];
-        let ((first, last), base) = (now.log, now.log.0.saturating_sub(1));
+        let (first, last) = now.log;
+        let base = now.log.0.saturating_sub(1);
         match base.checked_sub(recorded.base) {
             Some(cut) if cut <= recorded.terms.len() as u64 => drop(recorded.terms.drain(..cut as usize)),
             _ => recorded.terms.clear(),
@@ -188,7 +189,8 @@ fn election_safety(record: &mut ClusterRecord, step: &ServerStep<'_>) -> Result<
     if !step.is_elected() {
         return Ok(());
     }
-    let (node, term) = (step.node, step.now.term);
+    let node = step.node;
+    let term = step.now.term;
     match *record.leaders.get_or_insert(term, node) {
         leader if leader == node => Ok(()),
         other => Err(format!("{other} and {node} both lead in term {term}")),
@@ -203,7 +205,8 @@ fn leader_completeness(record: &mut ClusterRecord, step: &ServerStep<'_>) -> Res
     if has_entry || by_term >= step.now.term {
         return Ok(());
     }
-    let (node, new_term) = (step.node, step.now.term);
+    let node = step.node;
+    let new_term = step.now.term;
     Err(format!(
         "{node} was elected in term {new_term} without entry {index} of term {term}, committed in term {by_term}"
     ))
@@ -233,7 +236,9 @@ fn same_voters(record: &mut ClusterRecord, step: &ServerStep<'_>) -> Result<(), 
 /// Between restarts, the term, the commit index and the applied index never decrease, and only
 /// committed entries are applied.
 fn monotone(_: &mut ClusterRecord, step: &ServerStep<'_>) -> Result<(), String> {
-    let (node, now, before) = (step.node, step.now, step.before.unwrap_or_default());
+    let node = step.node;
+    let now = step.now;
+    let before = step.before.unwrap_or_default();
     let applied = [before, now].map(|status| status.applied.unwrap_or(0));
     let all = [("term", before.term, now.term), ("commit index", before.commit, now.commit)];
     for (name, before, now) in all.into_iter().chain([("applied index", applied[0], applied[1])]) {
@@ -249,7 +254,8 @@ fn monotone(_: &mut ClusterRecord, step: &ServerStep<'_>) -> Result<(), String> 
 
 /// A server does not change its vote within a term.
 fn one_vote_a_term(_: &mut ClusterRecord, step: &ServerStep<'_>) -> Result<(), String> {
-    let (node, term) = (step.node, step.now.term);
+    let node = step.node;
+    let term = step.now.term;
     let Some(first) = step.before.filter(|before| before.term == term).and_then(|before| before.vote) else {
         return Ok(());
     };
@@ -269,7 +275,8 @@ fn log_matching(record: &mut ClusterRecord, step: &ServerStep<'_>) -> Result<(),
         let (value, recorded_prev) = record.entries.get_or_insert((index, entry.term), (entry.value, prev_term));
         let prev_differs = prev_term.is_some() && recorded_prev.is_some() && prev_term != *recorded_prev;
         if *value != entry.value || prev_differs {
-            let (node, term) = (step.node, entry.term);
+            let node = step.node;
+            let term = entry.term;
             return Err(format!("{node} has a different log from the others up to entry {index} of term {term}"));
         }
         *recorded_prev = recorded_prev.or(prev_term);
@@ -280,7 +287,8 @@ fn log_matching(record: &mut ClusterRecord, step: &ServerStep<'_>) -> Result<(),
 /// A leader commits an entry by counting replicas only if the entry is of its own term. Earlier
 /// entries are committed indirectly (paper §5.4.2).
 fn commits_own_term(_: &mut ClusterRecord, step: &ServerStep<'_>) -> Result<(), String> {
-    let (node, now) = (step.node, step.now);
+    let node = step.node;
+    let now = step.now;
     if !step.led_before() || !now.leads || step.before.is_none_or(|before| before.commit >= now.commit) {
         return Ok(());
     }
@@ -294,7 +302,8 @@ fn commits_own_term(_: &mut ClusterRecord, step: &ServerStep<'_>) -> Result<(), 
 
 /// When an entry is first committed, a quorum would keep it through a crash.
 fn committed_on_quorum(record: &mut ClusterRecord, step: &ServerStep<'_>) -> Result<(), String> {
-    let (node, index) = (step.node, step.now.commit);
+    let node = step.node;
+    let index = step.now.commit;
     let (Some(voters), Some(term)) = (step.now.voters, step.term_of(index)) else { return Ok(()) };
     if index <= record.commit {
         return Ok(());

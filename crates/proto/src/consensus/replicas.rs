@@ -82,9 +82,10 @@ impl ReplicaVoters {
 
 impl std::fmt::Display for ReplicaVoters {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self.outgoing.is_empty() {
-            true => self.incoming.fmt(f),
-            false => write!(f, "{} and {}", self.incoming, self.outgoing),
+        if self.outgoing.is_empty() {
+            self.incoming.fmt(f)
+        } else {
+            write!(f, "{} and {}", self.incoming, self.outgoing)
         }
     }
 }
@@ -182,7 +183,8 @@ impl<S: LogReplica + 'static> Oracle<S> for ReplicaOracle {
             // All invariants run even after a violation, because they update the record.
             let result = invariant(&mut self.record, &step);
             if result.is_err() && first_error.is_ok() {
-                (self.violated, first_error) = (name, result);
+                self.violated = name;
+                first_error = result;
             }
         }
         self.record.learn(&step);

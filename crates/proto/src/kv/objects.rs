@@ -261,7 +261,9 @@ fn bank(cells: &mut CellAccess<'_>, call: &Call<'_>) -> Result<Datum, Rejection>
         return Ok(Datum::map(accounts.map(|account| (account.clone(), balance(cells, account).into()))));
     }
     let part = |name| call.value.get(name).ok_or(Rejection);
-    let (from, to, amount) = (part("from")?, part("to")?, part("amount")?.integer().ok_or(Rejection)?);
+    let from = part("from")?;
+    let to = part("to")?;
+    let amount = part("amount")?.integer().ok_or(Rejection)?;
     if call.function != Function::Transfer || amount < 0 || balance(cells, from) < amount {
         return Err(Rejection);
     }

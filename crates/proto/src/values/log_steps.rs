@@ -13,7 +13,8 @@ pub(super) fn has_own_form(invocation: &Invocation) -> bool {
 
 /// The invoked steps with their results.
 pub(super) fn completed(invocation: &Invocation, found: &Datum) -> Result<Datum, String> {
-    let (steps, answers) = (invocation.body.items(), found.items());
+    let steps = invocation.body.items();
+    let answers = found.items();
     if steps.len() != answers.len() {
         return Err(format!("expected the {} steps with their results, not {}", steps.len(), quoted(found)));
     }

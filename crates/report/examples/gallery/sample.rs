@@ -128,7 +128,8 @@ fn run(
     let models = [("linearizable".into(), [Some(true), None, Some(false)][verdict as usize])];
     let figures = ObjectiveInputs { measured: &measurement, trust, lost_writes: Some(0), models: &models };
     results.objectives = objectives().iter().map(|objective| objective.evaluate(&figures).into()).collect();
-    let (model, reason) = ("linearizable".into(), reason.into());
+    let model = "linearizable".into();
+    let reason = reason.into();
     results.checks.push(Check { model, verdict, reason, operations: operations.len() as u64, seconds: 0.031 });
     results
 }
@@ -172,7 +173,8 @@ fn operation(index: u64, due: Duration, outages: &[(f64, f64)], rng: &mut Rng) -
         }
         _ => (Time::MAX, Completion::info(ErrorKind::Timeout)),
     };
-    let (process, node) = (ProcessId((index % 20) as u32), NodeId((index % 5) as u16));
+    let process = ProcessId((index % 20) as u32);
+    let node = NodeId((index % 5) as u16);
     Operation {
         process,
         node,

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use base::draw::{Markup, html, markup};
 use diagnosis::{CallLoad, show_amount};
-use draw::{Markup, html, markup};
 use serde::Serialize;
 
 use super::text::row_label;
@@ -179,9 +179,7 @@ mod tests {
     fn row(cpu_millis: f64, calls: &[(&str, f64, f64)]) -> (String, Vec<RunResults>) {
         let run = |noise: f64| {
             let mut results = RunResults::default();
-            let mut node = NodeLoad::default();
-            node.node = "db".into();
-            node.cpu_per_request = noise * cpu_millis / 1e3;
+            let node = NodeLoad { node: "db".into(), cpu_per_request: noise * cpu_millis / 1e3, ..NodeLoad::default() };
             results.performance.diagnosis.nodes.push(node);
             for (name, per_request, millis) in calls {
                 let call = serde_json::json!({

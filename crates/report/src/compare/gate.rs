@@ -44,7 +44,8 @@ impl CompareGate {
         let help = "write it like `p99 > +10%` or `rate < -5%`";
         let error = |what: &str| format!("`{text}` {what}; {help}");
         let at = text.find(['<', '>']).ok_or_else(|| error("compares nothing"))?;
-        let (name, share) = (text[..at].trim(), text[at + 1..].trim().trim_end_matches('%').trim());
+        let name = text[..at].trim();
+        let share = text[at + 1..].trim().trim_end_matches('%').trim();
         let named = METRICS.iter().chain([&CALLS]).find(|spec| spec.key == name || spec.name == name);
         let spec = named.ok_or_else(|| {
             let keys: Vec<String> = METRICS.iter().chain([&CALLS]).map(|spec| format!("`{}`", spec.key)).collect();
@@ -140,7 +141,8 @@ impl CompareGate {
         } else if high <= self.tolerated {
             (ObjectiveStatus::Met, range)
         } else {
-            let (half_width, gap) = ((high / low).ln() / 2.0, (ratio / self.tolerated).ln().abs());
+            let half_width = (high / low).ln() / 2.0;
+            let gap = (ratio / self.tolerated).ln().abs();
             (ObjectiveStatus::Unknown, format!("{range}; {}", advice(runs, half_width / gap)))
         }
     }
@@ -148,9 +150,10 @@ impl CompareGate {
 
 /// A row that fails more requests meets no gate, whatever the gate's metric shows.
 fn of_errors(table: &CompareTable, row: &CompareRow, errors: &str) -> (ObjectiveStatus, String) {
-    match table.method != CompareMethod::Elsewhere && row.always_has_more_errors(&table.rows[0]) {
-        true => (ObjectiveStatus::Missed, format!("it {errors}")),
-        false => (ObjectiveStatus::Unknown, format!("it {errors}, but these runs cannot tell whether it always does")),
+    if table.method != CompareMethod::Elsewhere && row.always_has_more_errors(&table.rows[0]) {
+        (ObjectiveStatus::Missed, format!("it {errors}"))
+    } else {
+        (ObjectiveStatus::Unknown, format!("it {errors}, but these runs cannot tell whether it always does"))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Renders a comparison as one HTML file, with every run as a dot.
 
-use draw::{Axis, Markup, Svg, html, markup};
+use base::draw::{Axis, Markup, Svg, html, markup};
 
 use super::text::{difference, heading, interval, median, quantity, row_label, warnings};
 use super::{CompareChanges, CompareMethod, CompareMetric, CompareRow, CompareTable, Difference, GateResult};
@@ -47,7 +47,8 @@ impl CompareTable {
         let metrics = self.rows.first().into_iter().flat_map(|row| &row.figures).map(|metric| heading(metric.name));
         let columns: Vec<&str> = [&self.over, "valid"].into_iter().chain(metrics).collect();
         let row = |row: &CompareRow| {
-            let (name, cells) = (row_label(&row.name), row.figures.iter().map(cell).collect::<Markup>());
+            let name = row_label(&row.name);
+            let cells = row.figures.iter().map(cell).collect::<Markup>();
             markup!("<tr><th scope=\"row\">{}</th><td>{}/{}</td>{}</tr>\n", name, row.side.valid, row.runs(), cells)
         };
         html::table("compared", &columns, self.rows.iter().map(row).collect())
@@ -68,9 +69,11 @@ impl CompareTable {
             row.figures[index].runs.iter().flatten().copied().filter(|value| *value > 0.0).collect()
         };
         let all = || self.rows.iter().flat_map(runs);
-        let (min, max) = (all().reduce(f64::min)?, all().reduce(f64::max)?);
+        let min = all().reduce(f64::min)?;
+        let max = all().reduce(f64::max)?;
         let x = |value: f64| LEFT + Axis::log(min, max).position(value) * (RIGHT - LEFT);
-        let (mut svg, mut y) = (Svg::default(), 14.0);
+        let mut svg = Svg::default();
+        let mut y = 14.0;
         for row in &self.rows {
             svg.line("grid", (LEFT, y), (RIGHT, y));
             svg.text("", (0.0, y + 4.0), &row_label(&row.name));

@@ -165,7 +165,8 @@ impl CompareRow {
 impl CompareMetric {
     fn new(spec: &MetricSpec, method: CompareMethod, first: Option<&[RunResults]>, runs: &[RunResults]) -> Self {
         let values = |runs: &[RunResults]| runs.iter().map(spec.value).collect::<Option<Vec<f64>>>();
-        let (baseline, current) = (first.and_then(values), values(runs));
+        let baseline = first.and_then(values);
+        let current = values(runs);
         let found = baseline.zip(current.as_ref()).and_then(|(baseline, current)| {
             if method != CompareMethod::InTurn {
                 return Unpaired::from_runs(&baseline, current).map(RatioEstimate::from);

@@ -104,9 +104,10 @@ impl RunResults {
 /// The name of a row, on one line. A long name keeps its end, which distinguishes similar values.
 pub(super) fn row_label(name: &str) -> String {
     let name: Vec<char> = show::printable(name).chars().collect();
-    match name.len() > MAX_LABEL_CHARS {
-        true => format!("…{}", name[name.len() - MAX_LABEL_CHARS + 1..].iter().collect::<String>()),
-        false => name.into_iter().collect(),
+    if name.len() > MAX_LABEL_CHARS {
+        format!("…{}", name[name.len() - MAX_LABEL_CHARS + 1..].iter().collect::<String>())
+    } else {
+        name.into_iter().collect()
     }
 }
 
@@ -160,7 +161,8 @@ fn ratio(ratio: f64) -> String {
 
 /// Warnings about the runs of a row: not valid, more errors, skipped faults, or untrusted figures.
 pub(super) fn warnings(row: &CompareRow) -> Vec<String> {
-    let (name, runs) = (row_label(&row.name), row.runs());
+    let name = row_label(&row.name);
+    let runs = row.runs();
     let PlanSummary { valid, broken, left_out, untrusted, .. } = &row.side;
     let mut lines = Vec::new();
     if !broken.is_empty() {

@@ -10,7 +10,7 @@
 //! Findings with the same `signature` are one group. Without one, the title is the signature.
 //! Each kind also needs its causes and next steps, in `advice/`.
 
-use check_types::AnomalyType;
+use history::verdicts::AnomalyType;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{Severity, Verdict};

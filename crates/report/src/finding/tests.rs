@@ -74,7 +74,8 @@ fn a_location_that_only_sounds_like_a_key_is_none() {
 #[test]
 fn anomalies_with_one_title_keep_their_own_pictures() {
     let anomaly = |svg: &str| {
-        let (model, title) = ("check".into(), "G1c".into());
+        let model = "check".into();
+        let title = "G1c".into();
         Finding::from_anomaly(AnomalyType::IsolationAnomaly, "G1c", &AnomalyLocation::WholeHistory)
             .with_counterexample(Anomaly { model, title, story: vec!["a cycle".into()], svg: svg.into() })
     };

@@ -1,6 +1,6 @@
 //! Availability, leaders and faults as lanes on one time axis, and the recovery from each fault.
 
-use draw::{Axis, Markup, html, markup};
+use base::draw::{Axis, Markup, html, markup};
 
 use super::time_series::{between, time_axis};
 use super::{capitalize, no_break};
@@ -12,9 +12,10 @@ pub(super) fn availability(results: &RunResults) -> Markup {
         return Markup::default();
     }
     let lanes = (!results.performance.series.windows.is_empty()).then(|| lanes(results));
-    let faults = match results.scope.faults.is_empty() {
-        true => html::paragraph("muted", "No fault was injected."),
-        false => html::list("faults", results.scope.faults.iter().map(fault).collect()),
+    let faults = if results.scope.faults.is_empty() {
+        html::paragraph("muted", "No fault was injected.")
+    } else {
+        html::list("faults", results.scope.faults.iter().map(fault).collect())
     };
     html::section("faults", "Availability and recovery", markup!("{}{}{}", summary(&results.load), lanes, faults))
 }
@@ -30,7 +31,8 @@ pub(super) fn if_disturbed(results: &RunResults) -> Markup {
 
 fn summary(load: &LoadSummary) -> Option<Markup> {
     let gap = load.longest_gap.map_or(markup!("There was no gap without an <i>ok</i>."), |gap| {
-        let (length, start) = (no_break(&show::seconds(gap.seconds)), no_break(&show::instant(gap.start_seconds)));
+        let length = no_break(&show::seconds(gap.seconds));
+        let start = no_break(&show::instant(gap.start_seconds));
         let what = markup!("The longest time without an <i>ok</i> while operations were due");
         markup!("{} was <b>{}</b>, from {}.", what, length, start)
     });
@@ -54,7 +56,8 @@ fn lanes(results: &RunResults) -> Markup {
 /// One cell for each run of windows with the same level of availability.
 fn answered(time: &Axis, windows: &[Window]) -> Markup {
     let cell = |run: &[Window]| {
-        let (first, last) = (&run[0], &run[run.len() - 1]);
+        let first = &run[0];
+        let last = &run[run.len() - 1];
         markup!(r#"<i class="a{}" {}></i>"#, level(first), between(time, first.start, last.start + last.seconds))
     };
     windows.chunk_by(|one, next| level(one) == level(next)).map(cell).collect()

@@ -1,8 +1,8 @@
 //! The bottleneck of a load, and the tables of its calls, nodes and faults.
 
+use base::draw::{Markup, html, markup};
 use base::units::show_count;
 use diagnosis::{CallLoad, RequestCalls, show_amount};
-use draw::{Markup, html, markup};
 
 use crate::load_tables::{CALL_COLUMNS, NODE_COLUMNS, call_cells, inner_calls, node_cells};
 use crate::{FaultPhase, RunResults, show};

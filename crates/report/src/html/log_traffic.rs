@@ -1,6 +1,6 @@
 //! The charts of the records that went through logs, and of the consumers' lag.
 
-use draw::{Axis, Markup, markup};
+use base::draw::{Axis, Markup, markup};
 
 use super::time_series::{chart_with_faults, finish};
 use crate::{LoadSummary, LogTraffic, RunResults};
@@ -15,7 +15,8 @@ pub(super) fn charts(results: &RunResults) -> Markup {
 
 fn rates(results: &RunResults, traffic: &LogTraffic) -> Markup {
     let per_second = |counts: &[u64]| bars(&results.load, traffic, counts, 1.0 / traffic.window_seconds);
-    let (acknowledged, polled) = (per_second(&traffic.acknowledged), per_second(&traffic.polled));
+    let acknowledged = per_second(&traffic.acknowledged);
+    let polled = per_second(&traffic.polled);
     let mut chart = chart_with_faults(results, Axis::counts(highest(&acknowledged).max(highest(&polled))));
     chart.steps("line p50", &polled);
     chart.steps("line p99", &acknowledged);

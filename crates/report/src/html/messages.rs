@@ -1,7 +1,7 @@
 //! Draws the relevant messages of a run as a space-time diagram (Lamport 1978): each participant
 //! has a lane, time runs down, and each message is an arrow.
 
-use draw::{Markup, Point, Svg, html, markup};
+use base::draw::{Markup, Point, Svg, html, markup};
 
 use crate::results::{Message, RunResults};
 
@@ -41,7 +41,8 @@ struct Endpoint<'a> {
 }
 
 fn diagram(messages: &[Message]) -> Markup {
-    let (lanes, endpoints) = (lanes(messages), endpoints(messages));
+    let lanes = lanes(messages);
+    let endpoints = endpoints(messages);
     let rows = rows(&endpoints);
     let gap = ((PAGE_WIDTH - LEFT) / lanes.len() as f64).clamp(MIN_LANE, MAX_LANE);
     let x = |name: &str| LEFT + gap * (lanes.iter().position(|lane| *lane == name).unwrap_or(0) as f64 + 0.5);
@@ -50,7 +51,8 @@ fn diagram(messages: &[Message]) -> Markup {
         let index = endpoints.iter().position(|it| it.message == message && it.is_send == is_send);
         row_y(index.map_or(0, |index| rows[index]))
     };
-    let (width, height) = (LEFT + gap * lanes.len() as f64, row_y(rows.last().map_or(1, |row| row + 1)));
+    let width = LEFT + gap * lanes.len() as f64;
+    let height = row_y(rows.last().map_or(1, |row| row + 1));
     let mut svg = Svg::default();
     for lane in &lanes {
         svg.line("lane", (x(lane), TOP), (x(lane), height));
@@ -62,7 +64,8 @@ fn diagram(messages: &[Message]) -> Markup {
         svg.text("time", (0.0, row_y(*row) + 4.0), &time);
     }
     for (index, message) in messages.iter().enumerate() {
-        let (start, end) = ((x(&message.from), y(index, true)), (x(&message.to), y(index, message.came.is_none())));
+        let start = (x(&message.from), y(index, true));
+        let end = (x(&message.to), y(index, message.came.is_none()));
         let lost = if message.lost.is_empty() { String::new() } else { format!(" (lost: {})", message.lost) };
         let tooltip = format!("{} to {}: {}{lost}", message.from, message.to, message.text);
         svg.group("", (0.0, 0.0), &arrow(message, start, end)).tooltip(&tooltip);
@@ -116,16 +119,15 @@ fn endpoints(messages: &[Message]) -> Vec<Endpoint<'_>> {
 
 /// The row of each endpoint. A broadcast starts in one row, and simultaneous arrivals share a row.
 fn rows(endpoints: &[Endpoint<'_>]) -> Vec<usize> {
-    let (mut rows, mut group): (Vec<usize>, Vec<Endpoint<'_>>) = (Vec::new(), Vec::new());
+    let mut rows: Vec<usize> = Vec::new();
+    let mut group: Vec<Endpoint<'_>> = Vec::new();
     for endpoint in endpoints {
         let can_share_row = |other: &Endpoint<'_>| {
             let is_simultaneous = (other.at, other.is_send, other.is_flat) == (endpoint.at, endpoint.is_send, false);
             is_simultaneous && (other.lane == endpoint.lane) == endpoint.is_send
         };
-        let keeps_row = match endpoint.is_flat {
-            true => !endpoint.is_send,
-            false => !group.is_empty() && group.iter().all(can_share_row),
-        };
+        let keeps_row =
+            if endpoint.is_flat { !endpoint.is_send } else { !group.is_empty() && group.iter().all(can_share_row) };
         let row = rows.last().map_or(0, |row| if keeps_row { *row } else { row + 1 });
         if !keeps_row {
             group.clear();

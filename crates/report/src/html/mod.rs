@@ -18,7 +18,7 @@ mod tasks;
 mod time_series;
 mod timeline;
 
-use draw::{Markup, html, markup};
+use base::draw::{Markup, html, markup};
 
 use crate::results::{RunResults, Verdict};
 use crate::show;
@@ -124,7 +124,7 @@ fn header(results: &RunResults) -> Markup {
 
 fn verdict_header(results: &RunResults) -> Markup {
     // The warning about a late load generator has a box of its own.
-    let reasons = results.reasons.iter().filter(|reason| !show::is_lateness_warning(&results.trust, reason)).cloned();
+    let reasons = results.reasons_without_distrust().cloned();
     let remarks = show::errors(&results.load).into_iter().chain(results.scope.untested.closing_lines());
     let mut lines = show::success(results).into_iter().chain(reasons).chain(remarks);
     let lead = lines

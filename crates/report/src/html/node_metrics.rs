@@ -1,6 +1,6 @@
 //! A chart for each series of the nodes' own metrics, with one line a node.
 
-use draw::{Axis, Markup, Point};
+use base::draw::{Axis, Markup, Point};
 
 use super::time_series::{chart_with_faults, finish, time_axis};
 use crate::NodeMetric;

@@ -1,7 +1,7 @@
 //! The resource usage of each node over time: a sparkline for each metric, with the faults behind
 //! it.
 
-use draw::{Axis, Markup, html, markup};
+use base::draw::{Axis, Markup, html, markup};
 use measure::growth::{suitable_unit, three_digits};
 
 use super::capitalize;
@@ -14,7 +14,8 @@ pub(super) fn nodes(results: &RunResults) -> Markup {
     if all.is_empty() {
         return Markup::default();
     }
-    let (mut metrics, mut nodes): (Vec<&String>, Vec<&String>) = (Vec::new(), Vec::new());
+    let mut metrics: Vec<&String> = Vec::new();
+    let mut nodes: Vec<&String> = Vec::new();
     for NodeSeries { node, figure, .. } in all {
         metrics.extend((!metrics.contains(&figure)).then_some(figure));
         nodes.extend((!nodes.contains(&node)).then_some(node));

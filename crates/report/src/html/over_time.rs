@@ -1,6 +1,6 @@
 //! The charts of the users, of each objective and of each step.
 
-use draw::{Axis, Markup, Point, markup};
+use base::draw::{Axis, Markup, Point, markup};
 
 use super::time_series::{chart_with_faults, finish, latency_axis};
 use crate::{Micros, ObjectiveOverTime, ObjectiveUnit, RunResults, StepOverTime, show};

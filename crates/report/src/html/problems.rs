@@ -1,6 +1,6 @@
 //! The problems of a run with their counterexamples. Occurrences of one bug make one entry.
 
-use draw::{Markup, html, markup};
+use base::draw::{Markup, html, markup};
 
 use super::sections::{mark, or_none};
 use super::{STYLE, capitalize, sequence, timeline};
@@ -86,7 +86,8 @@ fn advice(kind: FindingKind) -> Markup {
 
 fn occurrence(results: &RunResults, occurrence: &Occurrence<'_>, is_open: bool, more: Markup) -> Markup {
     let Occurrence { index, finding, problem } = occurrence;
-    let (severity, title) = (mark(problem.severity.name(), problem.severity.name()), capitalize(&problem.title));
+    let severity = mark(problem.severity.name(), problem.severity.name());
+    let title = capitalize(&problem.title);
     let summary = markup!(
         r#"<summary><h3>{} {}</h3><span class="id">{}</span></summary>"#,
         severity,

@@ -1,7 +1,7 @@
 //! The sections of the HTML report that consist of text and tables.
 
+use base::draw::{Markup, html, markup};
 use base::units::show_count;
-use draw::{Markup, html, markup};
 
 use super::{capitalize, no_break};
 use crate::results::{
@@ -148,7 +148,8 @@ pub(super) fn outcomes(results: &RunResults) -> Markup {
 }
 
 fn outcome_bar(results: &RunResults) -> Markup {
-    let (mut bar, mut legend) = (Markup::default(), Markup::default());
+    let mut bar = Markup::default();
+    let mut legend = Markup::default();
     for (class, (name, count)) in ["ok", "fail", "info"].into_iter().zip(results.outcome_counts()) {
         let share = count as f64 / results.load.operations.total() as f64;
         bar += markup!(r#"<i class="{}" style="width:{:.3}%"></i>"#, class, share * 100.0);

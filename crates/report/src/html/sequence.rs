@@ -1,6 +1,6 @@
 //! Draws a sequence diagram. It is HTML and not SVG, so that long statements wrap on a narrow screen.
 
-use draw::{Markup, html, markup};
+use base::draw::{Markup, html, markup};
 
 use crate::{SequenceDiagram, SequenceRow};
 

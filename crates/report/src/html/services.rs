@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use base::draw::{Markup, Svg, html, markup, shorten};
 use diagnosis::{CLIENTS, Diagnosis, LinkLoad};
-use draw::{Markup, Svg, html, markup, shorten};
 
 use crate::{RunResults, show};
 

@@ -1,7 +1,7 @@
 //! The latency spectrum: latency by percentile, on an axis that gives p90, p99 and p99.9 equal room
 //! (Gil Tene's percentile plot).
 
-use draw::{Axis, Chart, Markup, html, markup};
+use base::draw::{Axis, Chart, Markup, html, markup};
 
 use super::time_series::latency_axis;
 use crate::results::{LatencyUs, Micros, RunResults};

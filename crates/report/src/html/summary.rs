@@ -1,6 +1,6 @@
 //! The first screen of a run that failed: what happened, its picture, and the command that repeats it.
 
-use draw::{Markup, html, markup};
+use base::draw::{Markup, html, markup};
 
 use super::{capitalize, figures, problems, sequence};
 use crate::{Finding, RunResults, show};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use draw::{Axis, Markup, html, markup};
+use base::draw::{Axis, Markup, html, markup};
 
 use super::time_series::{between, time_axis};
 use crate::results::{Fault, RunResults};
@@ -77,7 +77,8 @@ fn summary(attempts: &[&TaskAttempt]) -> String {
     let count = |reason: &str| attempts.iter().filter(|attempt| attempt.reason == reason).count();
     let won = attempts.iter().filter(|attempt| attempt.reason == "backup" && attempt.outcome == "done").count();
     let notice = if attempts.len() > MAX_BARS { format!(" The first {MAX_BARS} are drawn.") } else { String::new() };
-    let (retries, backups) = (count("again"), count("backup"));
+    let retries = count("again");
+    let backups = count("backup");
     let extra = format!("run again after a loss or a failure: {retries}; backups: {backups}, of which {won} won");
     format!("Attempts: {}. Of those, {extra}.{notice}", attempts.len())
 }

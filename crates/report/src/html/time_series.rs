@@ -3,7 +3,7 @@
 //! HTML that is positioned on that axis carries its start in `data-a` and its end in `data-b`, so
 //! that the script can move it when the reader zooms.
 
-use draw::{Axis, Chart, Markup, html, markup};
+use base::draw::{Axis, Chart, Markup, html, markup};
 use serde_json::{Value, json};
 
 use super::{capitalize, log_traffic, node_metrics, over_time, timeline};
@@ -60,7 +60,8 @@ pub(super) fn time_axis(results: &RunResults) -> Axis {
 
 /// The attributes that position an element between two times.
 pub(super) fn between(time: &Axis, from: f64, to: f64) -> Markup {
-    let (left, right) = (time.position(from) * 100.0, time.position(to) * 100.0);
+    let left = time.position(from) * 100.0;
+    let right = time.position(to) * 100.0;
     let style = markup!("left:{:.3}%;width:{:.3}%", left, (right - left).max(0.0));
     markup!(r#"data-a="{:.3}" data-b="{:.3}" style="{}""#, from, to, style)
 }
@@ -91,7 +92,8 @@ pub(super) fn finish(mut chart: Chart, results: &RunResults, title: &str) -> Mar
         markup!(r#"<b {} title="{}">{}</b>"#, between(&time, f.start, f.end), show::fault(f), number)
     };
     let cross = |(index, span): (usize, (f64, f64))| {
-        let (place, link) = (between(&time, span.1, span.1), timeline::link(span, Some(index), markup!("✗")));
+        let place = between(&time, span.1, span.1);
+        let link = timeline::link(span, Some(index), markup!("✗"));
         let title = results.problem_findings().nth(index).map(crate::Finding::title);
         markup!(r#"<b class="violation" {} title="{}">{}</b>"#, place, title, link)
     };

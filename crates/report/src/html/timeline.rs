@@ -1,7 +1,7 @@
 //! The timeline. Its script draws lanes and a list from the rows; without it, a table has those
 //! around the first problem.
 
-use draw::{Axis, Chart, Markup, html, markup};
+use base::draw::{Axis, Chart, Markup, html, markup};
 use serde_json::{Value, json};
 
 use super::{STYLE, capitalize};

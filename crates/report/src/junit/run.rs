@@ -98,9 +98,10 @@ fn test_case(test: &TestResult) -> TestCase {
 
 fn fault_case(fault: &Fault) -> TestCase {
     let evidence = fault.evidence.join("\n");
-    let (status, text) = match fault.proven {
-        true => (TestStatus::Passed, evidence),
-        false => (TestStatus::Error, format!("no evidence that it took effect\n{evidence}")),
+    let (status, text) = if fault.proven {
+        (TestStatus::Passed, evidence)
+    } else {
+        (TestStatus::Error, format!("no evidence that it took effect\n{evidence}"))
     };
     let name = format!("#{} {}", fault.id, show::fault(fault));
     TestCase { seconds: fault.end - fault.start, ..TestCase::new(name, status, text) }
@@ -121,7 +122,8 @@ fn metric_properties(results: &RunResults) -> impl Iterator<Item = (String, Stri
     let servers =
         results.breakdown.servers.iter().map(|it| (format!("server {}", it.name), it.operations, it.latency_us));
     let property = |(name, operations, latency): (String, Operations, LatencyUs)| {
-        let ([p50, p90, p99, max], invoked) = (show::percentiles(&latency), operations.total());
+        let [p50, p90, p99, max] = show::percentiles(&latency);
+        let invoked = operations.total();
         let value =
             format!("{invoked} invoked, {} answered, p50 {p50}, p90 {p90}, p99 {p99}, max {max}", operations.answered);
         (name, value)

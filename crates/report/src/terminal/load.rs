@@ -47,7 +47,7 @@ pub(super) fn calls(page: &mut Page, results: &RunResults) {
     table.row_from(CALL_COLUMNS.into_iter().chain([""]).map(|heading| (heading, DIM)));
     let width = page.width.saturating_sub(NUMBERS_WIDTH).max(MIN_NAME_WIDTH);
     for call in calls.into_iter().take(MAX_CALLS) {
-        let name = draw::shorten(&format!("{} → {}: {}", call.from, call.to, call.name), width);
+        let name = base::draw::shorten(&format!("{} → {}: {}", call.from, call.to, call.name), width);
         table.row_from(call_cells(call).iter().chain([&name]).map(|text| (text.as_str(), "")));
     }
     page.table(table);

@@ -55,7 +55,7 @@ fn a_program_runs_a_plan_and_checks_its_history() {
     let stop = Stop::default();
     let _: report::RunResults = run::execute(RunRequest::new(plan, runs.path(), &stop), &mut |_| {}).unwrap();
 
-    let history = History::open(&runs.path().join("latest")).unwrap();
+    let history = History::open(runs.path().join("latest")).unwrap();
     let options = Options { recheck: true, limit: Limit::new(), ..Options::default() };
     assert_eq!(check(&history, &LINEARIZABLE, &options).verdict, Verdict::Valid);
 }

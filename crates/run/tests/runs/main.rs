@@ -3,4 +3,3 @@
 
 mod documented;
 mod plan_errors;
-mod seed_search;

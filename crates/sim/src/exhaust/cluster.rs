@@ -235,7 +235,8 @@ impl Cluster {
     }
 
     fn requests(&self, state: &ClusterState, emit: &mut dyn FnMut(ClusterStep)) {
-        let (history, budget) = (self.history(state), FaultBudget::from_word(state.words[BUDGET]));
+        let history = self.history(state);
+        let budget = FaultBudget::from_word(state.words[BUDGET]);
         for (client, requests) in self.scope.clients.iter().enumerate() {
             let who = self.scope.servers + client;
             if let Some(operation) = history.next(client, requests) {
@@ -284,7 +285,8 @@ impl Cluster {
                 Some(next.finish(None))
             }
             ClusterStep::Handle(ParticipantEvent { who, actor_event }) => {
-                let (local, oracle_state) = (self.local(state, who), state.words[ORACLES]);
+                let local = self.local(state, who);
+                let oracle_state = state.words[ORACLES];
                 let last_step = LastStep { who: who as u16, actor_event, local, oracle_state };
                 next.apply_event(who, actor_event).then(|| next.finish(Some(last_step)))
             }
@@ -481,7 +483,8 @@ impl StateBuilder<'_> {
 
     /// The contribution of the word at this index to the sum.
     fn word_hash(&self, index: usize) -> u64 {
-        let (cluster, word) = (self.cluster, self.words[index]);
+        let cluster = self.cluster;
+        let word = self.words[index];
         let hash = match index {
             HISTORY => cluster.histories.get(word).hash,
             ORACLES => cluster.participants.oracle_status(word).0,
@@ -516,7 +519,8 @@ impl StateBuilder<'_> {
     }
 
     fn send(&mut self, message_id: u32) {
-        let (participants, scope) = (&self.cluster.participants, &self.cluster.scope);
+        let participants = &self.cluster.participants;
+        let scope = &self.cluster.scope;
         let header = participants.header(message_id);
         let link = |number: u32| {
             let header = participants.header(number);

@@ -68,7 +68,8 @@ impl<M: Message> Environment<M> {
         boot: impl FnOnce(RecoveredState, &mut Context<'_, M>) -> A,
     ) -> A {
         self.incarnation += 1;
-        let (mut rng, disk) = (self.rng(), self.disk.clone());
+        let mut rng = self.rng();
+        let disk = self.disk.clone();
         let actor = boot(disk, &mut Context { now: self.clocks(), rng: &mut rng, out: &mut self.out });
         self.flush(effects);
         actor
@@ -82,7 +83,8 @@ impl<M: Message> Environment<M> {
         ends_batch: bool,
         effects: &mut StepEffects<M>,
     ) {
-        let (mut rng, now) = (self.rng(), self.clocks());
+        let mut rng = self.rng();
+        let now = self.clocks();
         let mut ctx = Context { now, rng: &mut rng, out: &mut self.out };
         actor.step(&mut ctx, input);
         if ends_batch {

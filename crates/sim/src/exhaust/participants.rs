@@ -147,7 +147,8 @@ where
         let oracles = all.iter().filter_map(|oracle| oracle.fork()).collect();
         let oracle_states = Interner::new();
         let initial_oracles = oracle_states.number(0, || OracleState { oracles, hash: 0, broken: None });
-        let (locals, messages) = (Interner::new(), Interner::new());
+        let locals = Interner::new();
+        let messages = Interner::new();
         (Participants { protocol, scope, locals, messages, oracle_states, initial_oracles }, unchecked)
     }
 
@@ -297,7 +298,8 @@ where
             return oracle_state;
         }
         let mut oracles: Vec<_> = before.oracles.iter().filter_map(|oracle| oracle.fork()).collect();
-        let (node, mut broken) = (NodeId(who as u16), before.broken.clone());
+        let node = NodeId(who as u16);
+        let mut broken = before.broken.clone();
         self.perform(who, local, actor_event, &mut |server| match server {
             None => oracles.iter_mut().for_each(|oracle| oracle.after_crash(Time::ZERO, node)),
             Some(server) => {

@@ -13,7 +13,8 @@ use super::search::search;
 /// Scopes of three servers: first without timers, then with.
 pub fn preset_scopes() -> Vec<(&'static str, Scope)> {
     let at = |request, node| (request, Target::Only(NodeId(node)));
-    let (one, two) = (at(Request::write(0, 1), 0), at(Request::write(0, 2), 1));
+    let one = at(Request::write(0, 1), 0);
+    let two = at(Request::write(0, 2), 1);
     let read = |node| at(Request::read(0), node);
     let small = |clients| Scope { in_flight: Some(2), ..Scope::new(3, clients) };
     let rivals = small(vec![vec![one], vec![two]]);

@@ -120,7 +120,8 @@ impl<'a, M: Model> Search<'a, M> {
         let path = self.store.path(fingerprint.max(1));
         let fingerprint_of = |state: &M::State| self.model.fingerprint(state).max(1);
         let mut state = self.model.initial().into_iter().find(|state| fingerprint_of(state) == path[0])?;
-        let (mut lines, mut scratch) = (Vec::new(), M::Scratch::default());
+        let mut lines = Vec::new();
+        let mut scratch = M::Scratch::default();
         for next in &path[1..] {
             let mut successors = Vec::new();
             self.model.expand(&mut scratch, &state, &mut successors);
@@ -166,9 +167,10 @@ impl<'s, 'a, M: Model> Worker<'s, 'a, M> {
     fn expand(&mut self, (fingerprint, level, state): &Item<M::State>) {
         let search = self.search;
         let mut successors = std::mem::take(&mut self.successors);
-        match search.limits.reduce && search.limits.order == Order::Breadth {
-            true => search.model.expand_reduced(&mut self.scratch, state, &mut successors),
-            false => search.model.expand(&mut self.scratch, state, &mut successors),
+        if search.limits.reduce && search.limits.order == Order::Breadth {
+            search.model.expand_reduced(&mut self.scratch, state, &mut successors)
+        } else {
+            search.model.expand(&mut self.scratch, state, &mut successors)
         }
         if search.limits.depth.is_some_and(|limit| *level >= limit) {
             search.hit_depth_limit.fetch_or(!successors.is_empty(), Ordering::Relaxed);
@@ -269,7 +271,8 @@ fn breadth_first<M: Model>(search: &Search<'_, M>, start: Vec<Item<M::State>>) {
             [first, ..] if states < CHUNK => expand_level(search, first, &chunks, &next),
             all => base::thread::scope(|scope| {
                 for worker in all {
-                    let (chunks, next) = (&chunks, &next);
+                    let chunks = &chunks;
+                    let next = &next;
                     scope.spawn(move || expand_level(search, worker, chunks, next));
                 }
             }),

@@ -170,8 +170,11 @@ impl Case {
         match rng.below(4) {
             0 => (self.clients, self.think) = (pick(rng, &[2, 3]), pick(rng, &[ms(20), ms(100)])),
             1 => {
-                (self.clients, self.think, self.keys) = (15, ms(20), 1);
-                (self.latency, self.sync) = ((ms(0), ms(2)), (ms(0), ms(2)));
+                self.clients = 15;
+                self.think = ms(20);
+                self.keys = 1;
+                self.latency = (ms(0), ms(2));
+                self.sync = (ms(0), ms(2));
             }
             // A server's messages cross the cluster before its own sync ends.
             2 => (self.latency, self.sync) = ((ms(0), ms(2)), (ms(5), ms(40))),
@@ -195,7 +198,8 @@ impl Case {
                 pick(rng, &[ms(30), ms(50), ms(200), ms(800)])
             };
             if let Faults::Drawn(mix) = &mut self.faults {
-                (mix.wipe, mix.rot) = (FaultMix::none().wipe, FaultMix::none().rot);
+                mix.wipe = FaultMix::none().wipe;
+                mix.rot = FaultMix::none().rot;
             }
         }
         self
@@ -215,7 +219,8 @@ impl Case {
         let mut mix = draw_mix(rng);
         maybe_combine_triggers(rng, &mut mix);
         if !self.operator.is_zero() {
-            (mix.wipe, mix.rot) = (FaultMix::none().wipe, FaultMix::none().rot);
+            mix.wipe = FaultMix::none().wipe;
+            mix.rot = FaultMix::none().rot;
         }
         (mix, network)
     }
@@ -252,7 +257,8 @@ impl Case {
     pub(super) fn operation(seed: u64, nodes: usize, keys: u32, index: u64) -> (Request, Target) {
         let mut rng = Rng::new(Seed(seed).nth(index));
         let mix = &mut Seed(seed).derive("load").rng();
-        let (read_tenths, to_leader) = (pick(mix, &[2, 4, 4, 7]), pick(mix, &[1, 4, 4, 7]));
+        let read_tenths = pick(mix, &[2, 4, 4, 7]);
+        let to_leader = pick(mix, &[1, 4, 4, 7]);
         let key = rng.below(u64::from(keys)) as u32;
         let request = match rng.below(10) {
             draw if draw < read_tenths => Request::read(key),
@@ -302,9 +308,12 @@ fn draw_network(rng: &mut Rng) -> Network {
 
 fn draw_mix(rng: &mut Rng) -> FaultMix {
     let intervals = [ms(60), ms(200), ms(500), ms(2_000)];
-    let mut rate = |share: f64, lasts: &[(Duration, Duration)]| match rng.chance(share) {
-        true => (pick(rng, &intervals), pick(rng, lasts)),
-        false => (Duration::ZERO, (Duration::ZERO, Duration::ZERO)),
+    let mut rate = |share: f64, lasts: &[(Duration, Duration)]| {
+        if rng.chance(share) {
+            (pick(rng, &intervals), pick(rng, lasts))
+        } else {
+            (Duration::ZERO, (Duration::ZERO, Duration::ZERO))
+        }
     };
     let crash = rate(0.6, &[(ms(1), ms(10)), (ms(20), ms(200)), (ms(50), ms(1_000))]);
     let partition = rate(0.6, &[(ms(20), ms(200)), (ms(100), ms(800)), (ms(500), ms(3_000))]);
@@ -312,9 +321,8 @@ fn draw_mix(rng: &mut Rng) -> FaultMix {
     let drift = rate(0.2, &[(ms(500), ms(3_000))]);
     let crash_after_write = pick(rng, &[0.0, 0.0, 0.002, 0.01, 0.1, 0.2]);
     // These kinds are drawn last, so that old seeds keep their other faults.
-    let mut rate = |share: f64, lasts: (Duration, Duration)| match rng.chance(share) {
-        true => (pick(rng, &intervals), lasts),
-        false => (Duration::ZERO, lasts),
+    let mut rate = |share: f64, lasts: (Duration, Duration)| {
+        if rng.chance(share) { (pick(rng, &intervals), lasts) } else { (Duration::ZERO, lasts) }
     };
     FaultMix {
         crash,

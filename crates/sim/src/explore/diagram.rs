@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use draw::{Svg, shorten};
+use base::draw::{Svg, shorten};
 
 use crate::explore::run::Run;
 use crate::explore::steps::StepTrace;
@@ -22,7 +22,8 @@ const MARGIN: f64 = 70.0;
 pub fn diagram(servers: usize, run: &Run) -> String {
     let steps = without_idle_timers(&run.steps);
     let lanes = Lanes::new(servers, &steps);
-    let (width, height) = (MARGIN * 2.0 + LANE * lanes.columns.len().max(1) as f64 + 160.0, row_y(steps.len() + 2));
+    let width = MARGIN * 2.0 + LANE * lanes.columns.len().max(1) as f64 + 160.0;
+    let height = row_y(steps.len() + 2);
     let mut svg = Svg::default();
     for &who in lanes.columns.keys() {
         svg.line("lane", (lanes.x(who), MARGIN - 20.0), (lanes.x(who), height - ROW));

@@ -123,9 +123,10 @@ impl Guide {
     pub fn learn(&mut self, result: &JobResult) {
         let JobResult { case, run, figures, whole } = result;
         self.runs += 1;
-        match whole {
-            true => self.spent.0 += figures.events,
-            false => self.spent.1 += figures.events,
+        if *whole {
+            self.spent.0 += figures.events
+        } else {
+            self.spent.1 += figures.events
         }
         for (edge, _) in &run.coverage {
             self.seen.0[usize::from(*edge)] += 1;
@@ -152,7 +153,8 @@ impl Guide {
 
     /// Evicts states that turned out to be common or unproductive.
     fn evict(&mut self) {
-        let (seen, runs) = (&self.seen, self.runs);
+        let seen = &self.seen;
+        let runs = self.runs;
         self.rare.retain(|edge, (_, _, tries)| seen.runs(*edge) * 20 <= runs + 100 && *tries < 8);
         while self.rare.len() > MAX_RARE_STATES {
             let most_common = self.rare.keys().max_by_key(|edge| seen.runs(**edge)).copied();
@@ -164,7 +166,8 @@ impl Guide {
 /// Cases that equal this one up to `at`, and then diverge.
 fn continuations(case: &Case, at: u64, scope: &Scope, rng: &mut Rng) -> Vec<Case> {
     let continuation = |index: u64| {
-        let (salt, span) = (rng.next_u64(), pick(rng, &SPANS));
+        let salt = rng.next_u64();
+        let span = pick(rng, &SPANS);
         let storm = (Duration::from_nanos(at) + span).min(scope.storm);
         let forks = case.forks.iter().copied().chain([Fork { at, salt, anew: index % 2 == 1 }]).collect();
         Case { forks, storm, calm: Duration::ZERO, ..case.clone() }

@@ -274,7 +274,8 @@ fn steps_of(case: &Case) -> &[TimedStep] {
 
 /// Removes the steps at these ascending indices.
 fn remove(steps: &mut Vec<TimedStep>, indices: &[usize]) {
-    let (mut index, mut removed) = (0, indices.iter().peekable());
+    let mut index = 0;
+    let mut removed = indices.iter().peekable();
     steps.retain(|_| {
         let is_removed = removed.next_if(|removed| **removed == index).is_some();
         index += 1;

@@ -218,7 +218,9 @@ impl Case {
 
     /// Starts the clients and the faults.
     fn begin(&self, world: &mut World, subject: &dyn SearchSubject) {
-        let (seed, nodes, keys) = (self.seed, self.nodes, self.keys);
+        let seed = self.seed;
+        let nodes = self.nodes;
+        let keys = self.keys;
         let operation = move |index| Case::operation(seed, nodes, keys, index);
         let think = (Duration::ZERO, self.think);
         match subject.dialogue(self) {
@@ -243,10 +245,9 @@ impl Case {
     /// Runs both phases, applying these forks. Returns an invariant or progress violation.
     fn run_phases(&self, world: &mut World, forks: &[Fork], subject: &dyn SearchSubject) -> Option<Finding> {
         let fault_phase = self.apply_forks(world, forks).and_then(|()| run_to(world, self.storm.as_nanos() as u64));
-        let outcome = fault_phase.map_err(Failure::from).and_then(|()| match self.calm.is_zero() {
-            true => Ok(()),
-            false => self.probe_every_server(world),
-        });
+        let outcome = fault_phase
+            .map_err(Failure::from)
+            .and_then(|()| if self.calm.is_zero() { Ok(()) } else { self.probe_every_server(world) });
         finding_of(outcome.and_then(|()| Ok(self.final_operations(world, subject.lags())?)))
     }
 
@@ -271,7 +272,8 @@ impl Case {
         remove_faults(world)?;
         // A server that lost durable data stays down, and is skipped.
         for node in NodeId::all(self.nodes).filter(|node| world.is_up(*node)).collect::<Vec<_>>() {
-            let (client, end) = (world.add_client(), world.now() + self.calm);
+            let client = world.add_client();
+            let end = world.now() + self.calm;
             let mut value = u64::from(client) << 32;
             loop {
                 value += 1;

@@ -40,7 +40,9 @@ pub fn search_seeds(
     first_seed: u64,
     should_continue: &mut dyn FnMut(&SearchResult) -> bool,
 ) -> Result<SearchResult, String> {
-    let (mut search_result, mut guide, mut seed) = (SearchResult::default(), Guide::default(), first_seed);
+    let mut search_result = SearchResult::default();
+    let mut guide = Guide::default();
+    let mut seed = first_seed;
     while search_result.found.is_none() && should_continue(&search_result) {
         for result in guide.job(seed, scope, subject).run(subject)? {
             guide.learn(&result);
@@ -55,9 +57,10 @@ pub fn search_seeds(
 impl SearchResult {
     fn add(&mut self, result: JobResult) {
         let JobResult { case, run, figures, whole } = result;
-        match whole {
-            true => self.runs += 1,
-            false => self.futures += 1,
+        if whole {
+            self.runs += 1
+        } else {
+            self.futures += 1
         }
         self.events += figures.events;
         self.simulated += figures.simulated;

@@ -119,7 +119,8 @@ impl Shrinker<'_> {
                 failing = self.fails(&case)?.map(|run| (case, run));
             }
             let Some((case, run)) = failing else { return Ok(()) };
-            (self.max_events, fails_at) = (run.events, run.simulated.min(case.storm));
+            self.max_events = run.events;
+            fails_at = run.simulated.min(case.storm);
             *best = case;
         }
         Ok(())
@@ -132,7 +133,8 @@ impl Shrinker<'_> {
         while step > SHORT_ENOUGH / 2 {
             let shorter = Case { storm: best.storm.saturating_sub(step), calm: Duration::ZERO, ..best.clone() };
             if let Some(run) = self.fails(&shorter)? {
-                (self.max_events, *best) = (run.events, shorter);
+                self.max_events = run.events;
+                *best = shorter;
             }
             step /= 2;
         }
@@ -149,14 +151,16 @@ impl Shrinker<'_> {
                 if candidate != *best
                     && let Some(failing) = self.find_failing_seed(&candidate)?
                 {
-                    (*best, simplified) = (failing, true);
+                    *best = failing;
+                    simplified = true;
                 }
             }
             for name in best.parameters.keys().cloned().collect::<Vec<_>>() {
                 let mut candidate = best.clone();
                 candidate.parameters.remove(&name);
                 if let Some(failing) = self.find_failing_seed(&candidate)? {
-                    (*best, simplified) = (failing, true);
+                    *best = failing;
+                    simplified = true;
                 }
             }
             if !simplified {

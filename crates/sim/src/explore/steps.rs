@@ -77,7 +77,8 @@ impl Case {
             let pending = if transcript == Transcript::Off { Vec::new() } else { replayer.pending_clients() };
             if replayer.take(timed) {
                 let completed = pending.into_iter().filter(|client| !replayer.world.is_waiting(*client)).collect();
-                let (at, lines) = (replayer.world.now().0, replayer.world.take_transcript());
+                let at = replayer.world.now().0;
+                let lines = replayer.world.take_transcript();
                 executed.push(StepTrace { stage: timed.clone(), at, message, lines, completed });
             }
             if replayer.world.violation().is_some() {

@@ -34,8 +34,11 @@ impl Level {
         }
         if self == Level::Clock {
             **mix = FaultMix { crash_after_write: 0.0, ..FaultMix::rough() };
-            (case.tail, case.loss, case.duplicate) = ((0.01, ms(200)), 0.02, 0.01);
-            (case.latency, case.sync) = ((ms(1), ms(10)), (ms(0), ms(2)));
+            case.tail = (0.01, ms(200));
+            case.loss = 0.02;
+            case.duplicate = 0.01;
+            case.latency = (ms(1), ms(10));
+            case.sync = (ms(0), ms(2));
         }
         case
     }
@@ -146,12 +149,15 @@ fn draw_combination(rng: &mut Rng) -> Vec<Trigger> {
         let when = pick(rng, &[Elected, Elected, Epoch, Sent, Received, StateChanged]);
         [ISOLATING_EFFECTS, CONCURRENT_EFFECTS].map(|trigger_effects| (when, pick(rng, trigger_effects))).to_vec()
     });
-    let (chance, role) = (pick(rng, &[0.3, 1.0, 1.0]), pick(rng, ROLES));
+    let chance = pick(rng, &[0.3, 1.0, 1.0]);
+    let role = pick(rng, ROLES);
     // For events other than elections: fire mostly on rare signatures, or sometimes on one
     // signature in eight.
-    let (rare, group) = (rng.chance(0.6), rng.within(1..=8) as u8);
+    let rare = rng.chance(0.6);
+    let group = rng.within(1..=8) as u8;
     let trigger = |(when, what)| {
-        let (mut delay, lasts) = (pick(rng, DELAYS), draw_span(rng, what));
+        let mut delay = pick(rng, DELAYS);
+        let lasts = draw_span(rng, what);
         if what == SplitBrain {
             delay = Duration::ZERO; // before any server learns of the new leader
         }

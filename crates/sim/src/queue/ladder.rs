@@ -66,7 +66,8 @@ impl LadderQueue {
 
     /// Initializes an empty queue with these events.
     pub(super) fn begin(&mut self, entries: impl Iterator<Item = Entry>) {
-        (self.bound, self.min_key) = (0, u64::MAX);
+        self.bound = 0;
+        self.min_key = u64::MAX;
         entries.for_each(|entry| self.push(entry));
     }
 
@@ -95,11 +96,14 @@ impl LadderQueue {
     #[inline(never)]
     fn refill(&mut self) -> Option<Entry> {
         let filler = *self.rest.first()?;
-        let (count, bound) = (self.rest.len(), self.min_key + (1 << self.range_bits));
+        let count = self.rest.len();
+        let bound = self.min_key + (1 << self.range_bits);
         if self.picked.len() < count {
             self.picked.resize(2 * count, filler);
         }
-        let (mut picked, mut kept, mut min_key) = (0, 0, u64::MAX);
+        let mut picked = 0;
+        let mut kept = 0;
+        let mut min_key = u64::MAX;
         for index in 0..count {
             let entry = self.rest[index];
             let stays = entry.key >= bound;
@@ -111,7 +115,8 @@ impl LadderQueue {
         }
         self.rest.truncate(kept);
         self.front.extend_from_slice(&self.picked[..picked]);
-        (self.bound, self.min_key) = (bound, min_key);
+        self.bound = bound;
+        self.min_key = min_key;
         self.adapt(picked, count);
         sort(&self.picked[..picked], &mut self.front);
         self.front.last().copied()

@@ -129,7 +129,8 @@ impl Queue {
     #[inline(never)]
     fn move_horizon(&mut self, end: Time) -> Option<Entry> {
         let first = self.later.front().filter(|first| first.at <= end)?;
-        (self.epoch, self.horizon) = (first.at, Time(first.at.0.saturating_add(NEAR_HORIZON_NS)));
+        self.epoch = first.at;
+        self.horizon = Time(first.at.0.saturating_add(NEAR_HORIZON_NS));
         let count = self.later.partition_point(|entry| entry.at < self.horizon);
         let keyed =
             |FarEvent { at, event, order }| Entry { key: (at.0 - self.epoch.0) << 32 | u64::from(order), event };
@@ -143,7 +144,8 @@ impl Queue {
         for Entry { key, event } in self.soon.take().into_iter().rev() {
             self.later.push_front(FarEvent { at: Time(self.epoch.0 + (key >> 32)), event, order: key as u32 });
         }
-        (self.epoch, self.horizon) = (Time::ZERO, Time::ZERO);
+        self.epoch = Time::ZERO;
+        self.horizon = Time::ZERO;
     }
 
     fn pop_from_wheels(&mut self, end: Time) -> Option<(Time, PackedEvent)> {
@@ -200,7 +202,8 @@ mod tests {
         let mut rng = Rng::new(Seed(3));
         for spread in [500, 2_048, 300_000, 20_000_000, 10_000_000_000] {
             let mut queue = Queue::new(Ties::Seeded(1));
-            let (mut now, mut waiting) = (0, std::collections::BTreeMap::<u64, u32>::new());
+            let mut now = 0;
+            let mut waiting = std::collections::BTreeMap::<u64, u32>::new();
             for round in 0..20_000 {
                 // Grow, hold, then empty the queue; now and then something happens at once.
                 if round % 3 != 2 && round < 15_000 {
@@ -238,12 +241,15 @@ mod tests {
 
     #[test]
     fn a_crowd_comes_and_goes_and_the_order_stays() {
-        let (mut rng, mut queue) = (Rng::new(Seed(5)), Queue::new(Ties::Seeded(1)));
-        let (mut now, mut pushed, mut waiting) = (0, 0, std::collections::BTreeMap::<(u64, u32), u64>::new());
+        let mut rng = Rng::new(Seed(5));
+        let mut queue = Queue::new(Ties::Seeded(1));
+        let mut now = 0;
+        let mut pushed = 0;
+        let mut waiting = std::collections::BTreeMap::<(u64, u32), u64>::new();
         let mut crowds = 0;
         for round in 0..40_000u32 {
-            let (most, was_crowd) =
-                (if round / 5_000 % 2 == 0 { 20 } else { 4 * WHEELS_ABOVE.0 }, queue.wheels.is_some());
+            let most = if round / 5_000 % 2 == 0 { 20 } else { 4 * WHEELS_ABOVE.0 };
+            let was_crowd = queue.wheels.is_some();
             while waiting.len() < most {
                 let span = if rng.chance(0.2) { 2_000 } else { 40 };
                 let at = now + rng.below(span) * 1_000_000;

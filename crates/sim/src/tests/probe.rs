@@ -129,7 +129,8 @@ fn a_schism_sets_two_servers_against_each_other() {
         _ => {}
     };
     let lasts = (ms(100), ms(100));
-    let (when, what) = (TriggerEvent::Sent, TriggerEffect::SplitBrain);
+    let when = TriggerEvent::Sent;
+    let what = TriggerEffect::SplitBrain;
     let trigger = Trigger { when, focus: 0, rare: false, what, chance: 1.0, delay: ms(0), lasts };
     let mut world = World::new(Probe(script), 4, steady());
     world.start_faults(FaultMix { triggers: vec![trigger], ..FaultMix::none() });
@@ -263,7 +264,8 @@ fn links_are_cut_one_way_and_a_fifo_network_keeps_order() {
     let numbers = |log: Vec<String>| -> Vec<String> {
         log.iter().filter_map(|line| Some(line.split_once("n1 ")?.1.to_owned())).collect()
     };
-    let (ordered, shuffled) = (numbers(orders(true)), numbers(orders(false)));
+    let ordered = numbers(orders(true));
+    let shuffled = numbers(orders(false));
     assert!(ordered.len() > 20, "some arrive twice");
     let mut firsts = ordered.clone();
     firsts.dedup();

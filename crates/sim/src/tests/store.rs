@@ -38,7 +38,8 @@ impl Message for Mail {
     fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let wrong = || DecodeError(format!("{} bytes", bytes.len()));
         let word = |at: usize| Some(u32::from_le_bytes(bytes.get(at..at + 4)?.try_into().ok()?));
-        let (token, key) = (word(1).ok_or_else(wrong)?, word(5).ok_or_else(wrong)?);
+        let token = word(1).ok_or_else(wrong)?;
+        let key = word(5).ok_or_else(wrong)?;
         let value = u64::from_le_bytes(bytes.get(9..17).and_then(|b| b.try_into().ok()).ok_or_else(wrong)?);
         match bytes[0] {
             0 => Ok(Mail::Ask { token, key, value }),

@@ -53,7 +53,8 @@ fn a_reduction_loses_no_state_on_any_network() {
         for (crashes, in_flight) in [(0, None), (0, Some(1)), (1, None), (1, Some(2))] {
             let clients = if network == Network::Unordered && crashes == 0 { 2 } else { 1 };
             let model = paxos::three_servers_in(clients, |scope| Scope { network, crashes, in_flight, ..scope });
-            let (plain, reduced) = (whole(&model, false), whole(&model, true));
+            let plain = whole(&model, false);
+            let reduced = whole(&model, true);
             let case = format!(
                 "{network:?}, {crashes} crashes, {in_flight:?} in flight: {} generated, reduced {}",
                 plain.generated, reduced.generated

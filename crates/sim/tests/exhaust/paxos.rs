@@ -100,13 +100,15 @@ impl Server {
                     let highest = self.prepares.values().max().copied().flatten();
                     let proposal = highest.map(|(_, proposal)| proposal).or(self.proposal);
                     let proposal = proposal.expect("who prepares has a proposal");
-                    (self.proposal, self.accepted) = (Some(proposal), Some((ballot, proposal)));
+                    self.proposal = Some(proposal);
+                    self.accepted = Some((ballot, proposal));
                     self.accepts.insert(self.me.0);
                     self.broadcast(ctx, &Message::Accept { ballot, proposal });
                 }
             }
             Message::Accept { ballot, proposal } if self.ballot <= ballot => {
-                (self.ballot, self.accepted) = (ballot, Some((ballot, proposal)));
+                self.ballot = ballot;
+                self.accepted = Some((ballot, proposal));
                 ctx.out.send(Address::Node(from), Message::Accepted { ballot });
             }
             Message::Accepted { ballot } if ballot == self.ballot => {
@@ -119,7 +121,9 @@ impl Server {
                 }
             }
             Message::Decided { ballot, proposal } => {
-                (self.ballot, self.accepted, self.is_decided) = (ballot, Some((ballot, proposal)), true);
+                self.ballot = ballot;
+                self.accepted = Some((ballot, proposal));
+                self.is_decided = true;
             }
             _ => {}
         }
@@ -162,9 +166,10 @@ impl Actor for Client {
                 // Numbers of requests as the original gives them: multiples of the client's place.
                 let number = u64::from(token.0 + 1) * u64::from(request.size);
                 self.awaiting = Some((number, token.0));
-                let message = match request.function.is_mutation() {
-                    true => Message::Put(number, request.argument),
-                    false => Message::Get(number),
+                let message = if request.function.is_mutation() {
+                    Message::Put(number, request.argument)
+                } else {
+                    Message::Get(number)
                 };
                 ctx.out.send(Address::Node(node), message);
             }

@@ -40,7 +40,8 @@ pub fn reset_opened_by(processes: &[u32], servers: &[SocketAddr]) -> io::Result<
 }
 
 fn reset_matching(is_chosen: impl Fn(&OpenConnection) -> bool) -> io::Result<u64> {
-    let (netlink, mut count) = (Netlink::open_for(SOCK_DIAG)?, 0);
+    let netlink = Netlink::open_for(SOCK_DIAG)?;
+    let mut count = 0;
     for family in [libc::AF_INET, libc::AF_INET6] {
         // struct inet_diag_req_v2
         let request =

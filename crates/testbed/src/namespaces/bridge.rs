@@ -61,7 +61,8 @@ pub fn in_new_network<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> i
 
 /// Creates the bridge and the switch's port in this thread's namespace.
 fn create_hub() -> io::Result<(Netlink, Bridge)> {
-    let (hub, port) = (Netlink::open()?, interface(SWITCH_PORT, "v-switch"));
+    let hub = Netlink::open()?;
+    let port = interface(SWITCH_PORT, "v-switch");
     hub.add_bridge(&interface(BRIDGE, "br0"))?;
     hub.add_cable(BRIDGE, &port, &interface(SWITCH_INTERFACE, "switch"), Host(0).mac(), &own_network()?)?;
     hub.bind_port(SWITCH_PORT, None)?;
@@ -73,7 +74,8 @@ fn create_hub() -> io::Result<(Netlink, Bridge)> {
 
 /// Connects this thread's namespace to the bridge.
 fn connect_host(hub: &Netlink, host: Host, all: &[Host]) -> io::Result<(Netlink, OwnedFd)> {
-    let (netlink, network) = (Netlink::open()?, own_network()?);
+    let netlink = Netlink::open()?;
+    let network = own_network()?;
     let port = interface(HOST_PORTS + u32::from(host.0), &format!("v-{}", host.0));
     hub.add_cable(BRIDGE, &port, &interface(HOST_INTERFACE, "eth0"), host.mac(), &network)?;
     hub.bind_port(port.index, Some(host.mac()))?;

@@ -144,7 +144,8 @@ impl Forwarder {
     /// Takes a frame from the bridge. Broadcast and multicast become one frame for each other host.
     pub fn accept(&mut self, now: Time, frame: Vec<u8>) {
         let Some(header) = frame.first_chunk::<ETHERNET_HEADER_BYTES>() else { return };
-        let (from, to) = (Host(header[11]), Host(header[5]));
+        let from = Host(header[11]);
+        let to = Host(header[5]);
         if header[6..12] != from.mac() {
             return;
         }
@@ -294,14 +295,15 @@ fn source_address(packet: &[u8]) -> Option<[u8; 4]> {
 }
 
 fn flow_packet((from, to): LinkId, bytes: &[u8]) -> FlowPacket {
-    let mut seen = FlowPacket::default();
-    seen.hosts = [from.node(), to.node()];
-    seen.bytes = bytes.len();
-    seen.ports = packet::ports(bytes);
-    seen.ends_write = packet::ends_write(bytes);
-    seen.has_data = packet::has_data(bytes);
-    seen.is_syn_ack = packet::is_syn_ack(bytes);
-    seen
+    FlowPacket {
+        hosts: [from.node(), to.node()],
+        bytes: bytes.len(),
+        ports: packet::ports(bytes),
+        ends_write: packet::ends_write(bytes),
+        has_data: packet::has_data(bytes),
+        is_syn_ack: packet::is_syn_ack(bytes),
+        ..FlowPacket::default()
+    }
 }
 
 fn ipv4_frame((from, to): LinkId, packet: &[u8]) -> Vec<u8> {

@@ -96,7 +96,8 @@ impl Drop for PacketSocket {
 pub fn bind(socket: &OwnedFd, interface: u32) -> io::Result<()> {
     // SAFETY: all zeros are a valid `sockaddr_ll`.
     let mut address: libc::sockaddr_ll = unsafe { std::mem::zeroed() };
-    (address.sll_family, address.sll_ifindex) = (libc::AF_PACKET as u16, interface as i32);
+    address.sll_family = libc::AF_PACKET as u16;
+    address.sll_ifindex = interface as i32;
     address.sll_protocol = (libc::ETH_P_ALL as u16).to_be();
     // SAFETY: the call reads `address`, whose size it is given.
     checked(unsafe { libc::bind(socket.as_raw_fd(), (&raw const address).cast(), size_of_val(&address) as u32) })
@@ -110,7 +111,8 @@ pub fn map_ring(socket: &OwnedFd, bytes: usize) -> io::Result<*mut u8> {
 
 pub fn take_drops(socket: &OwnedFd) -> u64 {
     let mut counts = libc::tpacket_stats { tp_packets: 0, tp_drops: 0 };
-    let (socket, mut length) = (socket.as_raw_fd(), size_of_val(&counts) as u32);
+    let socket = socket.as_raw_fd();
+    let mut length = size_of_val(&counts) as u32;
     // SAFETY: the call writes at most `length` bytes to `counts`.
     unsafe {
         libc::getsockopt(socket, libc::SOL_PACKET, libc::PACKET_STATISTICS, (&raw mut counts).cast(), &mut length)
@@ -119,7 +121,8 @@ pub fn take_drops(socket: &OwnedFd) -> u64 {
 }
 
 pub fn set_option<T>(socket: &OwnedFd, option: i32, value: &T) -> io::Result<()> {
-    let (value, length) = (std::ptr::from_ref(value).cast(), size_of::<T>() as u32);
+    let value = std::ptr::from_ref(value).cast();
+    let length = size_of::<T>() as u32;
     // SAFETY: the call reads `length` bytes of `value`.
     checked(unsafe { libc::setsockopt(socket.as_raw_fd(), libc::SOL_PACKET, option, value, length) })
 }

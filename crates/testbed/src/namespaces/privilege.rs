@@ -75,7 +75,8 @@ pub fn enter_user_namespace() -> Result<()> {
 
 /// Entering cannot be undone, and AppArmor refuses only the steps after it. So a child tries first.
 fn try_in_child() -> io::Result<()> {
-    let (mut child, identity) = (Command::new("/bin/sh"), Identity::own());
+    let mut child = Command::new("/bin/sh");
+    let identity = Identity::own();
     child.args(["-c", ""]).stdin(Stdio::null());
     // SAFETY: the closure runs between fork and exec and makes system calls only: it neither
     // allocates nor takes locks.
@@ -96,7 +97,8 @@ struct Identity {
 
 impl Identity {
     fn own() -> Identity {
-        let (uid, gid) = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
+        let uid = rustix::process::geteuid().as_raw();
+        let gid = rustix::process::getegid().as_raw();
         Identity { uid_map: format!("{uid} {uid} 1"), gid_map: format!("{gid} {gid} 1") }
     }
 

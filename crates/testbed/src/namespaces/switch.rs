@@ -64,7 +64,8 @@ impl Switch {
     pub fn change<T>(&self, id: LinkId, change: impl FnOnce(&mut Link) -> T) -> io::Result<T> {
         let mut state = lock(&self.state);
         let link = state.forwarder.links.get_mut(&id).ok_or(io::ErrorKind::NotFound)?;
-        let (result, is_plain) = (change(link), link.is_plain());
+        let result = change(link);
+        let is_plain = link.is_plain();
         state.healing.remove(&id);
         if is_plain && state.switched.contains(&id) {
             state.healing.insert(id);

@@ -127,7 +127,8 @@ impl ProcessTreeMeter {
 impl Footprint {
     fn from_processes(node: NodeId, starts: u32, processes: &[Process], cpu: Duration) -> Footprint {
         let statuses: Vec<ProcStatus> = processes.iter().filter_map(ProcStatus::read).collect();
-        let (memory, files) = (memory(processes, &statuses), processes.iter().map(open_files).sum());
+        let memory = memory(processes, &statuses);
+        let files = processes.iter().map(open_files).sum();
         Footprint { node, starts, memory, files, threads: statuses.iter().map(|status| status.threads).sum(), cpu }
     }
 }

@@ -108,7 +108,8 @@ impl EventLoop {
         let seed = seed.derive("relay");
         let rngs = (0..count).map(|link| seed.nth(link as u64).rng()).collect();
         let links = LinkStates { framing, rules: vec![LinkRule::default(); count], rngs, link_counts };
-        let (routes, connections) = (Vec::new(), BTreeMap::new());
+        let routes = Vec::new();
+        let connections = BTreeMap::new();
         Ok(EventLoop {
             epoll,
             timer,
@@ -337,7 +338,9 @@ impl Connection {
         };
         let writable = source == DOWN || self.state == ConnectionState::Open;
         let link = flow.link;
-        let (rule, rng, counts) = (&links.rules[link], &mut links.rngs[link], &links.link_counts[link]);
+        let rule = &links.rules[link];
+        let rng = &mut links.rngs[link];
+        let counts = &links.link_counts[link];
         let mut policy = LinkPolicy { framing: links.framing, rule, rng, counts, now };
         let result = flow.process(read, &mut policy, |bytes| if writable { to.write(bytes) } else { 0 });
         if result.is_err() {

@@ -85,7 +85,8 @@ impl Flow {
     ) -> Result<(), ProtocolError> {
         self.filled += read;
         let input = std::mem::take(&mut self.input);
-        let (mut begin, mut at) = (0, 0);
+        let mut begin = 0;
+        let mut at = 0;
         // input[begin..at] are whole frames that may go at once.
         let outcome = loop {
             let size = match self.next_size(&input[at..self.filled], policy.framing) {
@@ -249,7 +250,8 @@ mod tests {
 
     impl FlowFixture {
         fn new() -> Self {
-            let (counts, rng) = (AtomicLinkCounters::default(), Seed(1).rng());
+            let counts = AtomicLinkCounters::default();
+            let rng = Seed(1).rng();
             FlowFixture { flow: Flow::new(0), counts, rng, out: Vec::new(), room: usize::MAX, framing: Framing::Frames }
         }
 
@@ -261,7 +263,8 @@ mod tests {
                 space[..part].copy_from_slice(&rest[..part]);
                 let counts = &self.counts;
                 let mut policy = LinkPolicy { framing: self.framing, rule: &rule, rng: &mut self.rng, counts, now };
-                let (out, room) = (&mut self.out, self.room);
+                let out = &mut self.out;
+                let room = self.room;
                 self.flow.process(part, &mut policy, |bytes| {
                     let taken = bytes.len().min(room);
                     out.extend_from_slice(&bytes[..taken]);

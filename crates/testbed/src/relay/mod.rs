@@ -87,7 +87,8 @@ impl Relay {
         for route in routes {
             let listener = listen().context(|| "listen for a relay".to_string())?;
             addresses.push(listener.local_addr().context(|| "look up a relay's port".to_string())?);
-            let (there, back) = (index(&links, route.from, route.to), index(&links, route.to, route.from));
+            let there = index(&links, route.from, route.to);
+            let back = index(&links, route.to, route.from);
             let added = event_loop.add_route(listener, route.target, [there.unwrap_or(0), back.unwrap_or(0)]);
             added.context(|| "watch a relay's port".to_string())?;
         }

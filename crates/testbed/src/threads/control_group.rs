@@ -80,11 +80,13 @@ impl ControlGroups {
     /// What was counted since the last call.
     pub fn take_counters(&mut self) -> GroupCounters {
         let totals = self.memory_totals();
-        let mut counters = GroupCounters::default();
-        counters.memory_limit = self.memory_limits.iter().map(|(_, bytes)| *bytes).min();
-        counters.memory_limit_hits = (totals.memory_limit_hits - self.totals.memory_limit_hits).max(0.0);
-        counters.refaults = (totals.refaults - self.totals.refaults).max(0.0);
-        counters.memory_stall = (totals.memory_stall - self.totals.memory_stall).max(0.0);
+        let mut counters = GroupCounters {
+            memory_limit: self.memory_limits.iter().map(|(_, bytes)| *bytes).min(),
+            memory_limit_hits: (totals.memory_limit_hits - self.totals.memory_limit_hits).max(0.0),
+            refaults: (totals.refaults - self.totals.refaults).max(0.0),
+            memory_stall: (totals.memory_stall - self.totals.memory_stall).max(0.0),
+            ..GroupCounters::default()
+        };
         self.totals = totals;
         for quota in &mut self.quotas {
             let stat = quota.folder.join("cpu.stat");

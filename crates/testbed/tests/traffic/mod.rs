@@ -57,7 +57,8 @@ impl Pair {
         let to = (to, receiver.local_addr().unwrap().port());
         let sender = self.on(N1, || UdpSocket::bind("0.0.0.0:0"));
         sender.set_broadcast(true).and(receiver.set_nonblocking(true)).unwrap();
-        let (mut arrived, mut number) = (Vec::new(), [0; 4]);
+        let mut arrived = Vec::new();
+        let mut number = [0; 4];
         // Reading between the sends keeps the receive buffer from overflowing.
         for round in 0..DATAGRAMS + 500 {
             if round < DATAGRAMS {
@@ -80,7 +81,8 @@ impl Pair {
     fn throughput(&self, bytes: usize) -> f64 {
         let (mut sender, mut receiver) = self.connect();
         let sent = Vec::from_iter(0..=250).repeat(bytes / 251);
-        let (began, mut received) = (Instant::now(), vec![0; sent.len()]);
+        let began = Instant::now();
+        let mut received = vec![0; sent.len()];
         std::thread::scope(|scope| {
             scope.spawn(|| sender.write_all(&sent).unwrap());
             receiver.read_exact(&mut received).unwrap();
@@ -97,7 +99,8 @@ fn on_a_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
 /// The shortest, the median and the longest of eleven round trips.
 fn round_trips((mut near, mut far): (TcpStream, TcpStream)) -> [Duration; 3] {
     let mut times = [(); 11].map(|()| {
-        let (began, byte) = (Instant::now(), &mut [0]);
+        let began = Instant::now();
+        let byte = &mut [0];
         near.write_all(byte).and_then(|()| far.read_exact(byte)).unwrap();
         far.write_all(byte).and_then(|()| near.read_exact(byte)).unwrap();
         began.elapsed()

@@ -89,7 +89,8 @@ fn deliver(rng: &mut Rng, mix: Sessions, replicas: &mut [Vec<u64>], in_flight: &
 }
 
 fn operate(rng: &mut Rng, mix: Sessions, key: usize, value: u64, register: &mut u64) -> (Request, Completion) {
-    let (old, key) = (*register, key as u32);
+    let old = *register;
+    let key = key as u32;
     if rng.chance(mix.reads) {
         return (Request::read(key), Completion::ok(old));
     }

@@ -129,7 +129,8 @@ impl<'a> Candidate<'a> {
 
     fn is_final(&self, version: u32) -> bool {
         let Some((t, at)) = self.writer(version) else { return false };
-        let (ops, key) = (self.history.ops(t), self.history.version_key[version as usize]);
+        let ops = self.history.ops(t);
+        let key = self.history.version_key[version as usize];
         !ops[at + 1..].iter().any(|op| writes(op) && op.key == key)
     }
 

@@ -88,7 +88,8 @@ fn build(small: Small, ops: &[(bool, usize)], reads: &[&Vec<i64>], layout: (bool
         builder.begin(if one_process { 0 } else { t as u32 }, begin, Time(begin));
         let outcome = if unknown && t == 0 { Outcome::Info } else { Outcome::Ok };
         for at in t * small.ops..(t + 1) * small.ops {
-            let (write, key) = (ops[at].0, ops[at].1 as u32);
+            let write = ops[at].0;
+            let key = ops[at].1 as u32;
             if write {
                 let version = builder.version(key, at as i64);
                 if small.lists { builder.append(version) } else { builder.write(version) }

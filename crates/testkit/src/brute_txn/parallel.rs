@@ -26,7 +26,8 @@ pub fn parallel(history: &Transactions, keep: Keep) -> bool {
 }
 
 fn conflict(history: &Transactions, a: u32, b: u32) -> bool {
-    let (left, right) = (history.ops(a), history.ops(b));
+    let left = history.ops(a);
+    let right = history.ops(b);
     left.iter().any(|l| writes(l) && right.iter().any(|r| writes(r) && r.key == l.key))
 }
 

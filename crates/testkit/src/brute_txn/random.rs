@@ -108,7 +108,8 @@ fn execute(rng: &mut Rng, shape: Shape, drafts: &mut [Draft]) {
     let mut states: Vec<BTreeMap<usize, Vec<i64>>> = vec![BTreeMap::new()];
     for at in order {
         let snapshot = states.len() - 1 - rng.below(snapshot_choices.min(states.len() as u64)) as usize;
-        let (mut view, mut store) = (states[snapshot].clone(), states[states.len() - 1].clone());
+        let mut view = states[snapshot].clone();
+        let mut store = states[states.len() - 1].clone();
         for (write, key, value) in drafts[at].ops.clone() {
             if write {
                 view.entry(key).or_default().push(value);

@@ -161,7 +161,8 @@ mod tests {
 
     #[test]
     fn a_loop_within_a_node_is_slowed_down_until_it_rests() {
-        let (mut limit, thread) = (PollingLimit::default(), ThreadId(1));
+        let mut limit = PollingLimit::default();
+        let thread = ThreadId(1);
         limit.watch_local_loops();
         let mut now = 0;
         let mut pauses_in = |sends: usize, gap: i64| {
@@ -179,9 +180,11 @@ mod tests {
 
     /// The pauses of a thread that logs a thousand lines, each `gap` after the last.
     fn pauses_in_log(gap: i64, line: impl Fn(usize) -> String) -> usize {
-        let (mut limit, thread) = (PollingLimit::default(), ThreadId(1));
+        let mut limit = PollingLimit::default();
+        let thread = ThreadId(1);
         limit.watch_local_loops();
-        let (mut now, mut pauses) = (0, 0);
+        let mut now = 0;
+        let mut pauses = 0;
         for index in 0..1_000 {
             now += gap;
             limit.note_log_line(thread, &line(index), now);

@@ -107,7 +107,8 @@ fn in_virtual_time(program: &str, argument: &str, seed: u64) -> String {
     let mut world = World::new(options).expect("this machine allows virtual time");
     world.isolate_from_caller();
     std::fs::create_dir_all(folder.path().join("nodes/n1/data")).expect("a data folder");
-    let (dir, log) = (Path::new(HOME).join("nodes/n1/data"), folder.path().join("nodes/n1/log"));
+    let dir = Path::new(HOME).join("nodes/n1/data");
+    let log = folder.path().join("nodes/n1/log");
     // The shell stays, so that the program is not process 1.
     let args = ["-c", "\"$0\" \"$1\"; exit", program, argument].map(String::from).into();
     let shell = Program { program: "/bin/sh".into(), args, env: Vec::new(), dir, log: log.clone() };

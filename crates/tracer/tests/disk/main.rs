@@ -147,7 +147,8 @@ impl Bench {
     }
 
     fn start(&mut self, node: usize, program: &str, args: &[&str]) -> tracer::ProgramId {
-        let (args, dir) = (args.iter().map(ToString::to_string).collect(), Path::new(HOME).join("nodes/n1/data"));
+        let args = args.iter().map(ToString::to_string).collect();
+        let dir = Path::new(HOME).join("nodes/n1/data");
         let program = Program { program: program.into(), args, env: Vec::new(), dir, log: self.log() };
         self.world.start(node, &program).expect("it starts")
     }

@@ -55,7 +55,8 @@ fn main() -> ExitCode {
 
 fn run(scenario: &str, faults: &[(u64, Fault)]) {
     let temporary = tempfile::tempdir().expect("a folder");
-    let (folder, millisecond) = (temporary.path(), Duration::from_millis(1));
+    let folder = temporary.path();
+    let millisecond = Duration::from_millis(1);
     let options = Options {
         seed: Seed(1),
         nodes: 2,

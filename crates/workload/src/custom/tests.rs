@@ -14,9 +14,10 @@ fn generator(operations: Value) -> CustomGenerator {
 fn send(generator: &mut CustomGenerator, count: u32, succeeds: impl Fn(u32) -> bool) -> Vec<Invocation> {
     let send_one = |index: u32| {
         let invocation = generator.invocation(index.into(), 0);
-        let mut answer = match succeeds(index) {
-            true => Answer::ok(Datum::map([("value", index.into())])),
-            false => Completion::info(ErrorKind::Timeout).into(),
+        let mut answer = if succeeds(index) {
+            Answer::ok(Datum::map([("value", index.into())]))
+        } else {
+            Completion::info(ErrorKind::Timeout).into()
         };
         generator.on_complete(0, &invocation, &mut answer, None);
         invocation

@@ -47,7 +47,8 @@ impl Body {
         if let [first, second, ..] = keys[..] {
             table.error(second, format!("a request has one body: `{first}` or `{second}`"), "leave one of them out");
         }
-        let (mut body, mut kind) = (Body::default(), None);
+        let mut body = Body::default();
+        let mut kind = None;
         if let Some(text) = table.get::<String>("body") {
             let (template, is_json) = StepTemplate::body(&text, &shared.lines(), shared.escape != Some(false));
             kind = text_type(&text, is_json);
@@ -96,7 +97,8 @@ impl Body {
     }
 
     fn add_part_table(&mut self, name: &str, part: &Table<'_>, scope: &PlaceholderScope) {
-        let (filename, kind) = (part.get::<String>("filename"), part.get::<String>("type"));
+        let filename = part.get::<String>("filename");
+        let kind = part.get::<String>("type");
         let add = |body: &mut Body, file: Option<&str>, content| {
             let own_name = file.and_then(|file| file.rsplit('/').next());
             let kind = kind.as_deref().or(filename.as_deref().or(own_name).map(file_type));

@@ -168,7 +168,8 @@ pub(super) struct Poll {
 
 impl Poll {
     pub(super) fn from_plan(table: &Table<'_>, scope: &PlaceholderScope) -> Option<Poll> {
-        let (every, max_tries) = (table.get("every"), table.get::<u32>("max_tries"));
+        let every = table.get("every");
+        let max_tries = table.get::<u32>("max_tries");
         let Some(until) = table.table("until") else {
             for key in ["every", "max_tries"].into_iter().filter(|key| table.keys().contains(key)) {
                 table.error(key, format!("`{key}` is for polling"), "add `until = { status = 200 }`, or take it out");

@@ -29,7 +29,8 @@ impl Condition {
             table.error(key, format!("`{text}` is not a condition"), help);
             return None;
         };
-        let (left, right) = (text[..at].trim(), text[at + operator.len()..].trim());
+        let left = text[..at].trim();
+        let right = text[at + operator.len()..].trim();
         let is_compound = ["&&", "||", "==", "!="].iter().any(|word| right.contains(word)) || right.starts_with('=');
         if is_compound && unquoted(right) == right {
             let help = "write a list of conditions if all must hold, or put the right side in quotes";

@@ -159,7 +159,8 @@ impl CsvLayout {
         let mut data = DataFile { columns: Some(self.columns.clone()), ..DataFile::default() };
         let rows = self.rows(text.trim_start_matches('\u{feff}'))?;
         for (line, cells) in rows.into_iter().skip(usize::from(self.skip_header)) {
-            let (has, names) = (cells.len(), self.columns.len());
+            let has = cells.len();
+            let names = self.columns.len();
             let too_few = || format!("line {line}: {has} cells for {names} `columns`; set `separator`?");
             let cells = cells.get(..names).ok_or_else(too_few)?;
             data.rows.push(cells.iter().map(|cell| cell_value(cell)).collect());
@@ -194,7 +195,8 @@ fn parse_csv(text: &str, used: &[&str]) -> Result<(DataFile, Vec<String>), Strin
     let mut data = DataFile::default();
     for (line, mut cells) in sheet.rows {
         if cells.iter().skip(columns.len()).any(|cell| !cell.is_empty()) {
-            let (has, names) = (cells.len(), columns.len());
+            let has = cells.len();
+            let names = columns.len();
             return Err(format!("line {line}: {has} cells for {names} columns; put a cell with a separator in quotes"));
         }
         cells.resize(columns.len(), String::new());
@@ -272,7 +274,8 @@ impl RowPool {
 
     /// Keeps only the rows `first`, `first + stride`, and so on. Shared rows all stay.
     pub(super) fn keep(&mut self, data: &DataFile, first: usize, stride: usize) {
-        (self.turn, self.stride) = (first as u64, stride as u64);
+        self.turn = first as u64;
+        self.stride = stride as u64;
         if !data.share {
             self.free = (first..data.rows.len()).step_by(stride).collect();
         }

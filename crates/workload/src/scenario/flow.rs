@@ -76,12 +76,13 @@ impl Block {
         if lists.len() + usize::from(repeat.is_some()) > 1 {
             table.error("for_each", "a step has one loop: one list, or `repeat`", "put it into a group with the other");
         }
-        let (once, exactly_once) =
-            (table.get_or_declared(STEP.fields, "once"), table.get("exactly_once") == Some(true));
+        let once = table.get_or_declared(STEP.fields, "once");
+        let exactly_once = table.get("exactly_once") == Some(true);
         if once && exactly_once {
             table.error("exactly_once", "a step has `once` or `exactly_once`", "leave one of them out");
         }
-        let (think, deviation) = (table.get("think"), table.get("deviation"));
+        let think = table.get("think");
+        let deviation = table.get("deviation");
         if deviation.is_some() && think.is_none() {
             table.error("deviation", "`deviation` needs a mean", "add `think = \"1s\"`");
         }

@@ -56,10 +56,13 @@ pub(super) struct Call {
 /// Spells each call as one word, which has the syntax of a placeholder. Then its quotes and spaces
 /// cannot be mistaken for those of the text around it.
 pub(super) fn pack_calls(text: &str) -> String {
-    let (mut packed, mut copied) = (String::new(), 0);
+    let mut packed = String::new();
+    let mut copied = 0;
     for (start, _) in text.match_indices(CALL_START) {
         let Some((_, _, length)) = (start >= copied).then(|| split_call(&text[start..])).flatten() else { continue };
-        let (before, call, after) = (&text[copied..start], &text[start..start + length], &text[start + length..]);
+        let before = &text[copied..start];
+        let call = &text[start..start + length];
+        let after = &text[start + length..];
         if !(before.ends_with('{') && after.starts_with('}')) {
             packed += &format!("{before}{{{PACKED_START}{}}}", URL_SAFE_NO_PAD.encode(call));
             copied = start + length;
@@ -73,7 +76,8 @@ fn split_call(text: &str) -> Option<(usize, Vec<&str>, usize)> {
     let named = text.strip_prefix(CALL_START)?;
     let has_name = |(name, _): &(&str, _)| named.strip_prefix(name).is_some_and(|rest| rest.starts_with('('));
     let function = FUNCTIONS.iter().position(has_name)?;
-    let (mut rest, mut arguments) = (&named[FUNCTIONS[function].0.len() + 1..], Vec::new());
+    let mut rest = &named[FUNCTIONS[function].0.len() + 1..];
+    let mut arguments = Vec::new();
     loop {
         let (argument, after) = split_argument(rest.trim_start())?;
         arguments.push(argument);
@@ -87,7 +91,8 @@ fn split_call(text: &str) -> Option<(usize, Vec<&str>, usize)> {
 /// The first argument without its quotes, and the text from the `,` or `)}` that ends it.
 fn split_argument(text: &str) -> Option<(&str, &str)> {
     let ends = |rest: &str| rest.starts_with(',') || rest.starts_with(")}");
-    let (quote, mut depth) = (text.chars().next().filter(|c| matches!(c, '"' | '\'')), 0usize);
+    let quote = text.chars().next().filter(|c| matches!(c, '"' | '\''));
+    let mut depth = 0usize;
     for (at, c) in text.char_indices().skip(usize::from(quote.is_some())) {
         if depth == 0 && quote == Some(c) && ends(text[at + 1..].trim_start()) {
             return Some((&text[1..at], text[at + 1..].trim_start()));
@@ -204,7 +209,8 @@ fn arithmetic(function: &str, a: &str, b: &str) -> Option<String> {
     if let Some(whole) = whole {
         return Some(whole.to_string());
     }
-    let (a, b) = (a.parse::<f64>().ok()?, b.parse::<f64>().ok()?);
+    let a = a.parse::<f64>().ok()?;
+    let b = b.parse::<f64>().ok()?;
     let result = finite(match function {
         "add" => a + b,
         "sub" => a - b,

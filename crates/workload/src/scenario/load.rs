@@ -33,7 +33,8 @@ pub struct ScenarioLoad {
 impl ScenarioLoad {
     /// Reads the loads of those scenarios that have one.
     pub(super) fn read_all(tables: &[Table<'_>], seed: Seed) -> Vec<ScenarioLoad> {
-        let (mut loads, mut names) = (Vec::new(), Vec::new());
+        let mut loads = Vec::new();
+        let mut names = Vec::new();
         for (scenario, table) in tables.iter().enumerate() {
             let Some(mut load) = ScenarioLoad::from_plan(table, scenario, seed) else { continue };
             for name in OneOrMore::<String>::read(table, "after") {
@@ -52,8 +53,9 @@ impl ScenarioLoad {
     }
 
     fn from_plan(table: &Table<'_>, scenario: usize, seed: Seed) -> Option<ScenarioLoad> {
-        let (start, lasts, has) =
-            (table.get("start"), table.get::<Duration>("lasts"), |key: &&str| table.keys().contains(key));
+        let start = table.get("start");
+        let lasts = table.get::<Duration>("lasts");
+        let has = |key: &&str| table.keys().contains(key);
         let Some(load) = table.table("load") else {
             for key in ["after", "start", "lasts"].into_iter().filter(has) {
                 table.error(

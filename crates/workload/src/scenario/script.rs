@@ -130,7 +130,8 @@ impl Script {
         let mut shared = variables.clone();
         let constants = read_constants(section, &mut shared);
         let draw = section.get::<BTreeMap<String, Draw>>("draw").unwrap_or_default();
-        let (tables, setup) = (section.tables("scenario"), section.tables("setup"));
+        let tables = section.tables("scenario");
+        let setup = section.tables("setup");
         let in_setup = PlaceholderScope::new(&data, shared.keys().cloned());
         let mut in_audits = in_setup.clone();
         in_audits.add(&Vec::from_iter(flow::defined_values(&setup).into_iter().map(|(name, _)| name)));
@@ -152,7 +153,9 @@ impl Script {
         for (name, _) in constants.iter().filter(|(name, text)| secrets.contains(name) && !text.calls().is_empty()) {
             section.add_secret(&plain_text(&shared[name]));
         }
-        let (draw, redacted, calendar) = (draw.into_iter().collect(), Values::new(), virtual_calendar);
+        let draw = draw.into_iter().collect();
+        let redacted = Values::new();
+        let calendar = virtual_calendar;
         Some(Script { draw, scenarios, loads, blocks, audits, steps, data, shared, redacted, calendar, secrets })
     }
 
@@ -218,7 +221,8 @@ impl ScriptReader<'_> {
                 "add `[[workload.scenario]]` with a `name`, and below it `[[workload.scenario.step]]` with a `request`";
             section.error("kind", "there is no scenario", help);
         }
-        let (mut names, mut scenarios) = (BTreeSet::new(), Vec::new());
+        let mut names = BTreeSet::new();
+        let mut scenarios = Vec::new();
         for (number, table) in (1..).zip(tables) {
             let name = table.get("name").unwrap_or_else(|| format!("scenario {number}"));
             if !names.insert(name.clone()) {
@@ -237,7 +241,8 @@ impl ScriptReader<'_> {
     }
 
     fn read_scenario(&mut self, name: &str, table: &Table<'_>, scope: PlaceholderScope) -> Scenario {
-        let (steps, first_block) = (table.tables("step"), self.blocks.len());
+        let steps = table.tables("step");
+        let first_block = self.blocks.len();
         let scope = scope.with_steps(flow::defined_values(&steps));
         let settings = self.settings.with(table, &scope.with_later_values());
         let mut scenario = self.read_steps(name, &steps, &settings, scope);
@@ -254,7 +259,8 @@ impl ScriptReader<'_> {
             let lack = if steps.is_empty() { "steps" } else { "request" };
             table.error("step", format!("the scenario `{name}` has no {lack}"), help);
         }
-        let (weight, users) = (table.get::<f64>("weight"), table.get::<usize>("users"));
+        let weight = table.get::<f64>("weight");
+        let users = table.get::<usize>("users");
         if weight.is_some_and(|weight| !(0.0..=1e9).contains(&weight)) {
             table.error("weight", "the weight is out of range", "choose 0 or more: 2 is twice as often as 1");
         } else if weight.is_some() && users.is_some() {
@@ -288,13 +294,16 @@ impl ScriptReader<'_> {
         settings: &SharedSettings,
         scope: PlaceholderScope,
     ) -> Scenario {
-        let (first_block, first_step) = (self.blocks.len(), self.steps.len());
-        let (blocks, steps) = (&mut self.blocks, &mut self.steps);
+        let first_block = self.blocks.len();
+        let first_step = self.steps.len();
+        let blocks = &mut self.blocks;
+        let steps = &mut self.steps;
         let [names, kept_values, used_once] = Default::default();
         let mut reader = FlowReader { scenario: name, scope, blocks, steps, names, kept_values, used_once };
         let children = reader.read_all(tables, settings, StepSchedule::default());
         let FlowReader { kept_values, used_once, .. } = reader;
-        let (blocks, steps) = (&self.blocks[first_block..], self.steps[first_step..].iter().flatten());
+        let blocks = &self.blocks[first_block..];
+        let steps = self.steps[first_step..].iter().flatten();
         let in_blocks = blocks.iter().flat_map(Block::templates).flat_map(StepTemplate::placeholders);
         let has_control = |block: &Block| block.once || block.is_loop() || block.step.is_none();
         let may_vary = |step: &Step| step.schedule.is_optional || step.poll.is_some() || step.continues_on_error;
@@ -348,7 +357,8 @@ fn data_of<'p>(data: &[DataFile], placeholders: impl Iterator<Item = &'p str>) -
 
 /// Adds `vars` to the values, and returns their templates. Each may use earlier `vars`.
 fn read_constants(section: &Table<'_>, values: &mut Values) -> Vec<(String, StepTemplate)> {
-    let (table, mut constants) = (section.section("vars"), Vec::new());
+    let table = section.section("vars");
+    let mut constants = Vec::new();
     for name in table.keys() {
         if !is_name(name) {
             table.error(name, format!("`{name}` cannot be written in braces"), "take letters, digits, `_` and `-`");

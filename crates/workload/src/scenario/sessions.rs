@@ -204,7 +204,8 @@ impl Sessions {
     /// Ends a user's current iteration, and begins another.
     fn begin_iteration(&mut self, process: usize, scenario_index: usize, index: u64, due: Time) {
         self.end_iteration(process);
-        let (scenario, user) = (&self.script.scenarios[scenario_index], &mut self.users[process]);
+        let scenario = &self.script.scenarios[scenario_index];
+        let user = &mut self.users[process];
         let mut rows = Vec::with_capacity(scenario.data.len());
         for &data in &scenario.data {
             let kept_row = user.kept_rows.iter().find(|(data_set, _)| *data_set == data).copied();
@@ -251,7 +252,8 @@ impl Sessions {
 
     fn audit_invocations(&self) -> Vec<Invocation> {
         let invoke_per_row = |audit: &Audit| {
-            let (step, rows) = (audit.step, self.script.rows_of(audit).into_iter().zip(0..));
+            let step = audit.step;
+            let rows = self.script.rows_of(audit).into_iter().zip(0..);
             rows.map(move |(values, row)| self.userless_invocation(step, &values, mix(self.seed ^ step as u64, row)))
         };
         self.script.audits.iter().flat_map(invoke_per_row).collect()
@@ -290,7 +292,8 @@ impl Generator for Sessions {
             self.begin_iteration(user_index, self.pick_scenario(index, user_index), index, due);
         }
         let user = &mut self.users[user_index];
-        (user.now, user.pause) = (due, Duration::ZERO);
+        user.now = due;
+        user.pause = Duration::ZERO;
         user.advance(&self.script, &mut self.pools);
         if user.index.is_none() {
             self.end_iteration(user_index);

@@ -80,9 +80,11 @@ impl Step {
         let body = Body::from_plan(table, &mut shared, scope);
         let line =
             |line: &str| (StepTemplate::headers(line), is_secret_name(line.split(':').next().unwrap_or_default()));
-        let (take, takes) = (take::from_plan(table), take::names(table));
+        let take = take::from_plan(table);
+        let takes = take::names(table);
         let checks = Vec::from_iter(table.one_or_more("check").iter().map(|it| Check::from_plan(it, scope, &takes)));
-        let (poll, fixed) = (Poll::from_plan(table, scope), fixed_fields(table, &checks, &shared));
+        let poll = Poll::from_plan(table, scope);
+        let fixed = fixed_fields(table, &checks, &shared);
         let means = table.one_or_more("means");
         let means = means.iter().filter_map(|means| Meaning::from_plan(means, scope, &takes)).collect();
         let reply = reply_header(table, request.as_ref().map(|(method, _)| &**method), scope);
@@ -175,7 +177,8 @@ impl Step {
 
     /// The invocation. `key` is the step's index in the plan.
     pub(super) fn invocation(&self, key: u32, values: &Bindings<'_>, position: StepPosition) -> Invocation {
-        let (secrets, redacted) = (values.secrets, values.redacted);
+        let secrets = values.secrets;
+        let redacted = values.redacted;
         let real = |term: &Term| values.real(term);
         let mut fields = self.describe(&real, false, position);
         let means = |record: &dyn Fn(FieldRole, Datum) -> Datum| {
@@ -260,9 +263,10 @@ impl Step {
     fn header_lines(&self, lookup: Lookup<'_, '_>, for_history: bool) -> String {
         let mut lines = String::with_capacity(128);
         for (line, is_secret) in &self.headers {
-            match *is_secret && for_history {
-                true => lines.push_str(&redacted_line(&line.render(lookup))),
-                false => line.render_into(&mut lines, lookup),
+            if *is_secret && for_history {
+                lines.push_str(&redacted_line(&line.render(lookup)))
+            } else {
+                line.render_into(&mut lines, lookup)
             }
         }
         if let Some(line) = self.basic_auth.as_ref().map(|auth| auth.render(lookup)) {

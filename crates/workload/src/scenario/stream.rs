@@ -68,7 +68,8 @@ impl StreamSettings {
             }
             Some((*field, Datum::from(time.as_nanos().min(i64::MAX as u128) as i64)))
         };
-        let (fixed, texts) = (times.iter().filter_map(time).collect(), texts.iter().filter_map(text).collect());
+        let fixed = times.iter().filter_map(time).collect();
+        let texts = texts.iter().filter_map(text).collect();
         StreamSettings { key, fixed, texts, each: None }
     }
 

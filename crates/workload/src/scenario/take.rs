@@ -22,9 +22,10 @@ pub(super) fn from_plan(step: &Table<'_>) -> Datum {
         if !is_name(name) {
             table.error(name, format!("`{name}` cannot be written in braces"), "take letters, digits, `_` and `-`");
         }
-        let extractor = match table.has_tables(name) {
-            true => long_form(&table.section(name), name),
-            false => short_form(&table, name, name, &table.get::<String>(name)?),
+        let extractor = if table.has_tables(name) {
+            long_form(&table.section(name), name)
+        } else {
+            short_form(&table, name, name, &table.get::<String>(name)?)
         };
         Some((Datum::from(&**name), extractor?))
     };
@@ -48,7 +49,8 @@ fn long_form(table: &Table<'_>, name: &str) -> Option<Datum> {
     let extractor = match *kind {
         "css" => css(table, kind, text, &table.get::<String>("attribute").unwrap_or_default())?,
         "regex" => {
-            let (groups, group) = (regex_groups(table, kind, text), table.get::<u32>("group"));
+            let groups = regex_groups(table, kind, text);
+            let group = table.get::<u32>("group");
             if let Some((groups, group)) = groups.zip(group).filter(|(groups, group)| *group as usize > *groups) {
                 let help = format!("it has {groups} in parentheses, and 0 is the whole match");
                 table.error("group", format!("the regular expression has no group {group}"), help);

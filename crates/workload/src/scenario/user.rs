@@ -105,7 +105,10 @@ struct Frame {
 impl User {
     /// Begins an iteration with `values` plus the values kept from `once` steps.
     pub(super) fn begin(&mut self, script: &Script, scenario: usize, index: u64, seed: u64, values: Values) {
-        (self.index, self.step, self.values, self.redacted) = (Some(index), None, values, script.redacted.clone());
+        self.index = Some(index);
+        self.step = None;
+        self.values = values;
+        self.redacted = script.redacted.clone();
         if let Some([values, redacted]) = self.kept_values.remove(&scenario) {
             self.values.extend(values);
             self.redacted.extend(redacted);
@@ -151,7 +154,8 @@ impl User {
             let block = &script.blocks[frame.block];
             if self.idle_moves == MAX_IDLE_MOVES {
                 self.idle_pause = (2 * self.idle_pause).clamp(IDLE_PAUSE, MAX_IDLE_PAUSE);
-                (self.idle_moves, self.pause) = (0, self.pause.max(self.idle_pause));
+                self.idle_moves = 0;
+                self.pause = self.pause.max(self.idle_pause);
                 return;
             }
             self.idle_moves += 1;
@@ -182,13 +186,15 @@ impl User {
         (self.idle_moves, self.idle_pause, self.pause) = Default::default();
         self.iteration.requests += 1;
         if let Some(poll) = step.poll.as_ref().filter(|_| answer.completion.result == POLL_PENDING) {
-            (self.iteration.tries, self.pause) = (self.iteration.tries + 1, poll.every);
+            self.iteration.tries += 1;
+            self.pause = poll.every;
             self.iteration.draws += 1;
             return;
         }
-        match answer.is_ok() {
-            true => self.store_extracted(&answer.body),
-            false => self.store_after_error(script, step_index, answer),
+        if answer.is_ok() {
+            self.store_extracted(&answer.body)
+        } else {
+            self.store_after_error(script, step_index, answer)
         }
         let failed_check = answer.completion.error == ErrorKind::Unexpected;
         self.last_failed = failed_check || !answer.is_ok();
@@ -197,7 +203,8 @@ impl User {
         // Later steps depend on a login or a poll, so there a failed check counts as an error.
         let is_prerequisite = step.schedule.is_once || step.poll.is_some();
         let has_failed = !answer.is_ok() || !step.has_all_values(answer) || (failed_check && is_prerequisite);
-        (self.step, self.iteration.tries) = (None, 0);
+        self.step = None;
+        self.iteration.tries = 0;
         if (has_failed && !step.continues_on_error) || (failed_check && step.on_failed_check == OnFailedCheck::End) {
             self.note(|| format!("the iteration ends, because `{}` failed", step.name.step));
             self.think(script);
@@ -287,7 +294,8 @@ impl User {
         if passes == 0 {
             self.note(|| format!("skipped `{}`: its loop has no pass", block.name));
         }
-        let (items, failures) = (items.unwrap_or_default(), self.iteration.failures);
+        let items = items.unwrap_or_default();
+        let failures = self.iteration.failures;
         self.stack.push(Frame { block: number, pass: 0, passes, items, children: 0..0, failures });
     }
 

@@ -46,7 +46,8 @@ impl BuiltIn {
             "last.ok" => BuiltIn::LastOk,
             _ => {
                 let (min, max) = name.strip_prefix("random.")?.split_once("..")?;
-                let (min, max) = (min.trim().parse().ok()?, max.trim().parse().ok()?);
+                let min = min.trim().parse().ok()?;
+                let max = max.trim().parse().ok()?;
                 (min <= max).then_some(BuiltIn::Random(min, max))?
             }
         })

@@ -49,7 +49,8 @@ impl Scans {
             section.error("scan_length", format!("a scan of {max_scan_length} records"), "choose from 1 to 1000");
             return None;
         }
-        let (count, seed) = (records?, seed.derive("ycsb").0);
+        let count = records?;
+        let seed = seed.derive("ycsb").0;
         let records = u64::from(count);
         let inserted = if insert { records } else { 0 };
         let scrambled = ScrambledZipf::new(count);
@@ -74,7 +75,8 @@ impl Generator for Scans {
         let Some(since_preload) = index.checked_sub(self.inserted) else { return write(index, index) };
         // Each block of twenty operations has one insert, so the number of earlier inserts follows
         // from the index.
-        let (block, offset) = (since_preload / INSERT_ONE_IN, since_preload % INSERT_ONE_IN);
+        let block = since_preload / INSERT_ONE_IN;
+        let offset = since_preload % INSERT_ONE_IN;
         let insert = mix(self.seed ^ 1, block) % INSERT_ONE_IN;
         let next = self.records + block + u64::from(insert < offset);
         if offset == insert {
@@ -105,7 +107,8 @@ mod tests {
     fn one_operation_in_twenty_inserts_and_the_others_scan() {
         let document = Document::parse("my.toml", "[workload]\nrecords = 500\nscan_length = 10").expect("a plan");
         let mut scans = Scans::from_plan(&document.root().section("workload"), Seed(3)).expect("nothing is wrong");
-        let (mut inserted, mut read) = (0, 0);
+        let mut inserted = 0;
+        let mut read = 0;
         for index in 0..20_500 {
             let invoked = scans.invocation(index, 0);
             let steps = invoked.body.items().to_vec();

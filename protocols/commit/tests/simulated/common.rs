@@ -36,9 +36,10 @@ impl OperationGenerator for Appends {
         let mut step = |part: u64| -> Datum {
             // A key is left behind after a while, so that lists stay short.
             let key = Datum::from((index / 100 * self.keys + rng.below(self.keys)) as i64);
-            match rng.chance(0.5) {
-                true => ["r".into(), key, Datum::Nil].into(),
-                false => ["append".into(), key, Datum::from((index * 4 + part) as i64)].into(),
+            if rng.chance(0.5) {
+                ["r".into(), key, Datum::Nil].into()
+            } else {
+                ["append".into(), key, Datum::from((index * 4 + part) as i64)].into()
             }
         };
         let steps: Vec<Datum> = (0..1 + index / 7 % 4).map(&mut step).collect();
@@ -57,7 +58,9 @@ pub fn start_transactions(world: &mut World, clients: usize, keys: u64, seed: u6
 pub fn check_transactions(world: &World) -> check::Report {
     let mut text = String::new();
     for Exchange { operation, asked, answer } in world.exchanges() {
-        let (process, sent, outcome) = (operation.process.0, operation.sent.nanos(), operation.completion.outcome);
+        let process = operation.process.0;
+        let sent = operation.sent.nanos();
+        let outcome = operation.completion.outcome;
         let value = if answer.is_ok() { answer.value() } else { asked.value() };
         text += &format!(r#"{{"process":{process},"f":"txn","value":{value},"outcome":"{outcome}","sent":{sent}"#);
         text +=

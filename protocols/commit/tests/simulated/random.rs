@@ -23,17 +23,19 @@ fn run(seed: u64, settings: Settings) -> BTreeMap<Outcome, usize> {
     let nodes = settings.nodes;
     let mut world = world(settings, lossy(seed));
     let transactions = seed.is_multiple_of(3);
-    match transactions {
-        true => start_transactions(&mut world, 8, 3, seed),
-        false => world.drive(5, (ms(0), ms(20)), load(seed, nodes, 3)),
+    if transactions {
+        start_transactions(&mut world, 8, 3, seed)
+    } else {
+        world.drive(5, (ms(0), ms(20)), load(seed, nodes, 3))
     }
     let faults = match seed % 2 {
         0 => FaultMix { replay: (ms(300), (ms(0), ms(0))), ..FaultMix::rough() },
         _ => bad_disks(),
     };
-    let outcomes = match transactions {
-        true => run_under_faults(&mut world, faults, seed, check_transactions),
-        false => run_under_faults(&mut world, faults, seed, check_linearizable),
+    let outcomes = if transactions {
+        run_under_faults(&mut world, faults, seed, check_transactions)
+    } else {
+        run_under_faults(&mut world, faults, seed, check_linearizable)
     };
     // No lock is held for ever.
     world.stop_load();

@@ -11,7 +11,8 @@ use sim::{FaultMix, Network, TwoPhaseRun};
 
 fn settings(seed: u64, nodes: usize) -> Settings {
     let spread = Spread::ALL[(seed % 3) as usize].1;
-    let (checkpoint, lifeguard) = ([3, 50][(seed % 2) as usize], !seed.is_multiple_of(4));
+    let checkpoint = [3, 50][(seed % 2) as usize];
+    let lifeguard = !seed.is_multiple_of(4);
     Settings { spread, checkpoint, lifeguard, interest: 0.5, ..Settings::new(nodes) }
 }
 

@@ -39,7 +39,9 @@ impl Client {
     }
 
     fn next_step(&mut self, ctx: Ctx, name: &str) -> NextStep {
-        let (settings, listener, now) = (&self.settings, self.listener, ctx.now.monotonic);
+        let settings = &self.settings;
+        let listener = self.listener;
+        let now = ctx.now.monotonic;
         let Some(holder) = self.holders.get_mut(name).filter(|holder| !holder.is_paused()) else {
             return NextStep::Wait;
         };
@@ -47,7 +49,8 @@ impl Client {
         let Some(PendingOperation { key, since, lock_action, purpose: None, .. }) = &mut holder.pending else {
             return NextStep::Wait;
         };
-        let (key, session) = (*key, holder.session);
+        let key = *key;
+        let session = holder.session;
         let command = |command: Command| NextStep::Send(Access::Command(command.encode()));
         let mut maybe_pause = || {
             let pauses = settings.stalls > 0.0 && ctx.rng.chance(settings.stalls);
@@ -63,7 +66,8 @@ impl Client {
                 command(Command::Open { session, listener, lease: settings.lease, planted })
             }
             LockAction::Acquire(mode) => {
-                let (mode, delay) = (*mode, settings.lock_delay);
+                let mode = *mode;
+                let delay = settings.lock_delay;
                 command(Command::Acquire { session, path: path_of(key), mode, delay })
             }
             LockAction::Wait(_) if now.since(*since) < settings.wait => NextStep::Wait,
@@ -73,7 +77,8 @@ impl Client {
                 command(Command::Release { session, path: path_of(key) })
             }
             LockAction::Got(token, known) => {
-                let (token, known) = (*token, *known);
+                let token = *token;
+                let known = *known;
                 if !has_lease && !settings.has(PlantedBug::LeaseUnchecked) {
                     return NextStep::Wait;
                 }
@@ -215,7 +220,8 @@ impl Client {
 
     /// Extends the lease, counted from when the confirmed command was sent.
     pub(super) fn extend_lease(&mut self, ctx: Ctx, name: &str, sent_at: Time) {
-        let (lease, now) = (self.settings.safe_lease(), ctx.now.monotonic);
+        let lease = self.settings.safe_lease();
+        let now = ctx.now.monotonic;
         let Some(holder) = self.holders.get_mut(name) else { return };
         if holder.lease_until != Time::ZERO && holder.lease_until <= now && now < sent_at + lease {
             ctx.out.mark(Mark::Saved.number());
@@ -225,7 +231,8 @@ impl Client {
 
     /// Runs at every KeepAlive interval. A process that has been in jeopardy for too long gives up.
     pub(super) fn check_lease(&mut self, ctx: Ctx, name: &str) {
-        let (now, grace) = (ctx.now.monotonic, self.settings.grace);
+        let now = ctx.now.monotonic;
+        let grace = self.settings.grace;
         let Some(Holder { is_open: true, lease_until, paused_until: None, .. }) = self.holders.get(name) else {
             return self.advance(ctx, name);
         };

@@ -49,7 +49,8 @@ pub(super) fn read(bytes: &Bytes) -> Read<LockService> {
     };
     for _ in 0..reader.number()? {
         let path: String = reader.read()?;
-        let (instance, content_generation) = (reader.number()?, reader.number()?);
+        let instance = reader.number()?;
+        let content_generation = reader.number()?;
         let ephemeral = reader.read()?;
         // Copied, so that the snapshot's buffer can be freed.
         let content = if reader.flag()? { Some(Bytes::copy_from_slice(&reader.bytes()?)) } else { None };
@@ -57,17 +58,23 @@ pub(super) fn read(bytes: &Bytes) -> Read<LockService> {
     }
     for _ in 0..reader.number()? {
         let path: String = reader.read()?;
-        let (generation, mode) = (reader.number()?, reader.read()?);
-        let (free_from, delay) = (reader.read()?, reader.read()?);
+        let generation = reader.number()?;
+        let mode = reader.read()?;
+        let free_from = reader.read()?;
+        let delay = reader.read()?;
         let holders = (0..reader.number()?).map(|_| reader.number()).collect::<Read<_>>()?;
         let waiters = (0..reader.number()?).map(|_| reader.read()).collect::<Read<_>>()?;
         service.locks.insert(path, Lock { generation, mode, holders, waiters, free_from, delay });
     }
     for _ in 0..reader.number()? {
-        let (id, listener, lease) = (reader.number()?, reader.number()?, reader.read()?);
-        let (ends, planted) = (Time(reader.number()?), reader.small("set of bugs")?);
+        let id = reader.number()?;
+        let listener = reader.number()?;
+        let lease = reader.read()?;
+        let ends = Time(reader.number()?);
+        let planted = reader.small("set of bugs")?;
         let mut paths = || (0..reader.number()?).map(|_| reader.read::<String>()).collect::<Read<_>>();
-        let (locks, files) = (paths()?, paths()?);
+        let locks = paths()?;
+        let files = paths()?;
         service.sessions.insert(id, Session { listener, lease, ends, planted, locks, files });
     }
     reader.finish("snapshot").map(|()| service)

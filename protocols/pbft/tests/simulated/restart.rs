@@ -57,7 +57,8 @@ impl Servers {
     /// Delivers everything that `passes` lets through, and all that follows from it; says what was
     /// sent.
     fn deliver(&mut self, sent: Vec<(NodeId, Output<Message>)>, passes: impl Fn(&Message) -> bool) -> Vec<Message> {
-        let (mut queue, mut said) = (VecDeque::from(sent), Vec::new());
+        let mut queue = VecDeque::from(sent);
+        let mut said = Vec::new();
         while let Some((from, output)) = queue.pop_front() {
             let Output::Send { to: Address::Node(to), message, .. } = output else { continue };
             said.push(message.clone());

@@ -29,7 +29,8 @@ impl<S: StateMachine> Oracle<Replica<S>> for CommitsOwnTerm {
     }
 
     fn after_step(&mut self, _at: Time, node: NodeId, server: &Replica<S>) -> Result<(), String> {
-        let (term, commit) = (server.term(), server.commit());
+        let term = server.term();
+        let commit = server.commit();
         let now = server.is_leader().then_some((term, commit));
         let before = std::mem::replace(&mut self.seen[node.index()], now);
         if now.is_some()

@@ -12,7 +12,8 @@ use crate::oracle::{COMMIT, FilteredOracle, LEADERSHIP, LOG, digest};
 use crate::replica::Replica;
 
 pub(super) fn oracles<S: StateMachine>(nodes: usize) -> Vec<FilteredOracle<S>> {
-    let (mirrors, ends) = (vec![LogMirror::default(); nodes], vec![ChainEnd::default(); nodes]);
+    let mirrors = vec![LogMirror::default(); nodes];
+    let ends = vec![ChainEnd::default(); nodes];
     vec![
         (LOG | COMMIT, Box::new(Logs { mirrors, chains: Chains::default(), ends, commit: 0, broken: "" })),
         (LEADERSHIP | LOG | COMMIT, Box::new(LeaderCompleteness { led: vec![0; nodes], committed: None })),
@@ -34,7 +35,8 @@ impl LogMirror {
     /// Brings the mirror up to date and returns the first index that is new.
     fn update(&mut self, log: &Log) -> u64 {
         if log.base() < self.base || log.base() > self.base + self.terms.len() as u64 {
-            (self.base, self.terms) = (log.base(), VecDeque::new());
+            self.base = log.base();
+            self.terms = VecDeque::new();
         }
         if log.base() > self.base {
             self.terms.drain(..(log.base() - self.base) as usize);
@@ -45,7 +47,8 @@ impl LogMirror {
             let kept = (self.base + 1..).zip(&self.terms).take_while(agrees).count();
             self.terms.truncate(kept);
         }
-        (self.truncations, self.stale) = (log.truncations(), false);
+        self.truncations = log.truncations();
+        self.stale = false;
         let first = self.base + self.terms.len() as u64 + 1;
         for index in first..=log.last_index() {
             self.terms.push_back(log.term(index).unwrap_or(0));
@@ -194,7 +197,8 @@ impl Logs {
         let has = |node: &NodeId| self.mirrors[node.index()].has(index, term);
         let holders: NodeSet = NodeId::all(self.mirrors.len()).filter(has).collect();
         // One step may commit a change and start the next, so the earlier configuration counts too.
-        let (members, old_members) = (server.members(), server.log().members_at(index));
+        let members = server.members();
+        let old_members = server.log().members_at(index);
         if members.has_quorum(holders) || old_members.has_quorum(holders) {
             return Ok(());
         }

@@ -86,7 +86,8 @@ impl StateMachineSafety {
     /// Checks a server's latest snapshot, if it is new.
     fn check_snapshot<S: StateMachine>(&mut self, node: NodeId, server: &Replica<S>) -> Result<(), String> {
         let Some(snapshot) = server.snapshot() else { return Ok(()) };
-        let (index, commit) = (snapshot.index, server.commit());
+        let index = snapshot.index;
+        let commit = server.commit();
         if std::mem::replace(&mut self.seen[node.index()].1, index) == index {
             return Ok(());
         }

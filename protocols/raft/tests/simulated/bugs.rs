@@ -250,7 +250,8 @@ fn hand_over_unheard(world: &mut World, late: Duration) -> Result<(), Violation>
 /// before it has committed an entry.
 fn change_twice(world: &mut World) -> Result<(), Violation> {
     let all = NodeSet::first(4);
-    let (one, two) = (world.add_client(), world.add_client());
+    let one = world.add_client();
+    let two = world.add_client();
     world.run_for(ms(2_000))?;
     let Some(old) = world.leader() else { return Ok(()) };
     let others: Vec<NodeId> = NodeId::all(4).filter(|node| *node != old).collect();

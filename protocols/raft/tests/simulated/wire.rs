@@ -34,7 +34,8 @@ fn give(server: &mut Server, rng: &mut Rng, out: &mut Out<Bytes>, input: Input<B
 #[test]
 fn an_operation_travels_as_frames_and_comes_back_as_a_completion() {
     let raft = RaftKv::new(settings(1, None));
-    let (mut rng, mut out) = (Rng::new(Seed(1)), Out::new());
+    let mut rng = Rng::new(Seed(1));
+    let mut out = Out::new();
     let boot = |ctx: &mut Context<'_, _>| raft.boot(NodeId(0), RecoveredState::default(), ctx);
     let mut ctx = Context { now: Now::default(), rng: &mut rng, out: &mut out };
     let mut server = EncodedActor::boot(&mut ctx, boot);
@@ -64,7 +65,8 @@ fn an_operation_travels_as_frames_and_comes_back_as_a_completion() {
 
 /// The messages of a stream of frames; the hello says only who dials.
 fn frames(bytes: &Bytes) -> Vec<Bytes> {
-    let (mut at, mut messages) = (0, Vec::new());
+    let mut at = 0;
+    let mut messages = Vec::new();
     while let Ok(Some(size)) = proto::wire::frame_size(&bytes[at..]) {
         let (kind, payload) = proto::wire::open_frame(&bytes.slice(at..at + size)).expect("a frame");
         if kind == proto::wire::FrameKind::Message {

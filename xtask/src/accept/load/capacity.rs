@@ -17,21 +17,25 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     let folder = acceptance.folder("capacity")?;
     let plan = folder.join("limited.toml");
     std::fs::write(&plan, PLAN.replace("ADDRESS", &store.address.to_string())).map_err(|error| error.to_string())?;
-    let (mut bracketed, mut narrow) = (0, 0);
+    let mut bracketed = 0;
+    let mut narrow = 0;
     eprintln!("{:>6} {:>10} {:>10} {:>6}   the limit is {LIMIT}/s", "search", "passed", "failed", "runs");
     for search in 1..=acceptance.runs {
         let mut command = assize();
         command.arg("capacity").arg(&plan).args(["--each", "1s", "--json", "--seed"]);
         command.arg((search * 100).to_string()).arg("--runs").arg(folder.join("runs"));
         let report = json_output(command.stderr(Stdio::inherit()))?;
-        let (passed, failed) = (report["passed"].as_f64(), report["failed"].as_f64());
-        let (low, high) = (passed.unwrap_or(0.0), failed.unwrap_or(f64::INFINITY));
+        let passed = report["passed"].as_f64();
+        let failed = report["failed"].as_f64();
+        let low = passed.unwrap_or(0.0);
+        let high = failed.unwrap_or(f64::INFINITY);
         bracketed += u64::from(low <= LIMIT && LIMIT <= high);
         narrow += u64::from(high <= low * WIDTH);
         let attempts = report["attempts"].as_array().map_or(0, Vec::len);
         eprintln!("{search:>6} {low:>10.0} {high:>10.0} {attempts:>6}");
     }
-    let (runs, allowed_misses) = (acceptance.runs, acceptance.allowed_misses());
+    let runs = acceptance.runs;
+    let allowed_misses = acceptance.allowed_misses();
     eprintln!("the limit lies in {bracketed} of {runs} brackets; {narrow} are at most 10 % wide");
     acceptance
         .expect(bracketed + allowed_misses >= runs, || format!("the limit lies in {bracketed} of {runs} brackets"));

@@ -22,7 +22,8 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     eprintln!("{:24} {:>11} {:>12} {:>8} {:>12}", "builds", "comparisons", "differences", "alarms", "slowest s");
     let same = Tally::take(acceptance, "identical", OLD)?;
     let slower = Tally::take(acceptance, "20 % slower", NEW)?;
-    let (runs, allowed_misses) = (acceptance.runs, acceptance.allowed_misses());
+    let runs = acceptance.runs;
+    let allowed_misses = acceptance.allowed_misses();
     acceptance.expect(same.alarms <= allowed_misses, || format!("{} alarms without reason", same.alarms));
     acceptance.expect(same.differences * 10 <= same.figures, || {
         format!("{} of {} metrics of identical builds are called different", same.differences, same.figures)

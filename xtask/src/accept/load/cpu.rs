@@ -30,7 +30,8 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
             "`{missing}` is missing: apt-get install nginx-light wrk nghttp2-client etcd-server; get k6"
         ));
     }
-    let (folder, parts) = (acceptance.folder("files")?, std::mem::take(&mut acceptance.parts));
+    let folder = acceptance.folder("files")?;
+    let parts = std::mem::take(&mut acceptance.parts);
     let known = ["http1", "http2", "scenario", "grpc", "etcd"];
     if let Some(unknown) = parts.iter().find(|part| !known.contains(&part.as_str())) {
         return Err(format!("there is no part `{unknown}`; known: {}", known.join(", ")));
@@ -73,13 +74,14 @@ fn scenario(acceptance: &mut Acceptance, folder: &Path) -> Result<(), String> {
 }
 
 fn grpc(acceptance: &mut Acceptance, folder: &Path) -> Result<(), String> {
-    let (mut etcd, url) = (Command::new("taskset"), format!("http://{ETCD_ADDRESS}"));
+    let mut etcd = Command::new("taskset");
+    let url = format!("http://{ETCD_ADDRESS}");
     etcd.args(["-c", "0", "etcd", "--listen-client-urls", &url, "--advertise-client-urls", &url]);
     etcd.args(["--listen-peer-urls", ETCD_PEER_URL, "--initial-advertise-peer-urls", ETCD_PEER_URL]);
     etcd.args(["--initial-cluster", &format!("default={ETCD_PEER_URL}"), "--data-dir"]).arg(folder.join("etcd"));
     etcd.stderr(Stdio::null());
     let _etcd = KillOnDrop::listening(etcd, ETCD_ADDRESS)?;
-    let proto = root().join("systems/etcd/src/etcd.proto").display().to_string();
+    let proto = root().join("crates/deployments/src/etcd/etcd.proto").display().to_string();
     std::fs::copy(&proto, folder.join("etcd.proto")).map_err(|error| error.to_string())?;
     let url = format!("grpc://{ETCD_ADDRESS}/etcdserverpb.KV/Range");
     let ours = &mut || assize_load(&[&url, "--proto", &proto, "--data", RANGE]);
@@ -102,7 +104,8 @@ fn beside_k6(
     script: &str,
     ours: Generator,
 ) -> Result<(), String> {
-    let (file, summary) = (folder.join("script.js"), folder.join("summary.json"));
+    let file = folder.join("script.js");
+    let summary = folder.join("summary.json");
     write(&file, script)?;
     let k6 = |amount: &[&str]| {
         let mut command = pinned("k6");
@@ -133,7 +136,8 @@ fn compare(
     let mut columns = [costs[0].clone(), others, ratios];
     columns.iter_mut().for_each(|column| column.sort_by(f64::total_cmp));
     let [ours, other, ratio] = columns.each_ref().map(|column| column[column.len() / 2]);
-    let (min, max) = (columns[2][0], columns[2][columns[2].len() - 1]);
+    let min = columns[2][0];
+    let max = columns[2][columns[2].len() - 1];
     eprintln!("{name:24} {ours:>7.1} {other:>7.1} {ratio:>7.2}  {min:.2} to {max:.2}");
     acceptance.expect(ratio <= max_ratio, || format!("{name}: the ratio is {ratio:.2}, above {max_ratio}"));
     Ok(())

@@ -51,7 +51,8 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     acceptance
         .expect(ratio <= MAX_RATIO_TO_WRK, || format!("a closed loop costs {ratio:.2} times wrk's processor time"));
     let rate = ["--rate", "20k/s", "--threads"];
-    let (one, two) = ([&rate[..], &["1"]].concat(), [&rate[..], &["2"]].concat());
+    let one = [&rate[..], &["1"]].concat();
+    let two = [&rate[..], &["2"]].concat();
     let costs = measure(pairs, &mut [&mut || assize_load(&one), &mut || assize_load(&two)])?;
     let ratio = show("20 000/s, two threads", &costs[1]) / show("20 000/s, one thread", &costs[0]);
     acceptance
@@ -138,7 +139,8 @@ pub(super) struct Nginx(KillOnDrop);
 
 impl Nginx {
     pub(super) fn start(folder: &Path) -> Result<Nginx, String> {
-        let (file, body) = (folder.join("nginx.conf"), "x".repeat(64));
+        let file = folder.join("nginx.conf");
+        let body = "x".repeat(64);
         let text = format!(
             "daemon off; master_process off; pid {0}/pid; error_log {0}/error.log;
             events {{ worker_connections 4096; }}

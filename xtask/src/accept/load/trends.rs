@@ -22,7 +22,8 @@ const MAX_RUNS: u64 = 10;
 pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     let folder = acceptance.folder("trends")?;
     let runs = acceptance.runs.min(MAX_RUNS);
-    let (mut detections, mut false_alarms) = ([0; PLANS.len()], 0);
+    let mut detections = [0; PLANS.len()];
+    let mut false_alarms = 0;
     eprintln!("{:>4} {:8} what grows, and by how much a minute (95 %)", "seed", "server");
     for seed in 1..=runs {
         // Side by side: the servers sleep most of the time.

@@ -50,7 +50,8 @@ impl Exercise {
             if line["type"] == "invoke" {
                 let mut is_contended = false;
                 for (_, is_other_contended) in open.values_mut().filter(|(other, _)| conflict(&line, other)) {
-                    (*is_other_contended, is_contended) = (true, true);
+                    *is_other_contended = true;
+                    is_contended = true;
                 }
                 open.insert(process, (line, is_contended));
                 continue;
@@ -112,8 +113,10 @@ mod tests {
 
     #[test]
     fn an_isolation_level_needs_long_transactions_that_meet_on_a_key() {
-        let (long, short) = (r#"[["r",1,null],["append",1,5]]"#, r#"[["append",1,6]]"#);
-        let (elsewhere, reads) = (r#"[["r",2,null],["append",2,5]]"#, r#"[["r",1,null],["r",2,null]]"#);
+        let long = r#"[["r",1,null],["append",1,5]]"#;
+        let short = r#"[["append",1,6]]"#;
+        let elsewhere = r#"[["r",2,null],["append",2,5]]"#;
+        let reads = r#"[["r",1,null],["r",2,null]]"#;
         let overlapping = |a, b| {
             let events = [("invoke", 0, "txn", a), ("invoke", 1, "txn", b), ("ok", 0, "txn", a), ("ok", 1, "txn", b)];
             repeated(&events, 1).could_break("serializable")
@@ -125,7 +128,8 @@ mod tests {
 
     #[test]
     fn linearizability_needs_reads_and_durability_needs_faults() {
-        let (add, read) = (("ok", 0, "add", "1"), ("ok", 1, "read", "[1]"));
+        let add = ("ok", 0, "add", "1");
+        let read = ("ok", 1, "read", "[1]");
         assert!(repeated(&[add, read], 0).could_break("linearizable"));
         assert!(!repeated(&[add, ("fail", 1, "read", "null")], 1).could_break("linearizable"));
         assert!(!repeated(&[read], 1).could_break("linearizable"));

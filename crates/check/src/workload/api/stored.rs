@@ -1,7 +1,7 @@
 //! Reads the facts of an anomaly of the workload `api` from its lines, which are all that earlier
 //! releases have recorded.
 
-use check_types::{RequestFacts, WrongField};
+use history::verdicts::{RequestFacts, WrongField};
 
 pub(super) fn request_facts(mut lines: Vec<String>) -> RequestFacts {
     lines.retain(|line| !line.starts_with("The fault"));

@@ -7,9 +7,9 @@
 
 use std::collections::BTreeMap;
 
-use check_report::Anomaly;
-use check_types::{AnomalyLocation, AnomalyType};
+use crate::report::Anomaly;
 use history::event::Value;
+use history::verdicts::{AnomalyLocation, AnomalyType};
 
 use super::AUDIT_HINT;
 use super::step::{Step, StepOperation};
@@ -91,7 +91,8 @@ fn record<'a>(
     operation: &StepOperation<'a>,
     accounts: &mut BTreeMap<(&'a str, String), Account<'a>>,
 ) -> Result<(), String> {
-    let (step, ok) = (operation.step, operation.is_ok());
+    let step = operation.step;
+    let ok = operation.is_ok();
     let name =
         |field: &str| operation.field(field).map(|name| name.to_string()).ok_or(format!("`{field}` has no value"));
     let changes = match operation.function {
@@ -133,7 +134,8 @@ fn amount(value: Value<'_>) -> Option<Amount> {
 }
 
 fn show(amount: Amount) -> String {
-    let (whole, part) = (amount.abs() / ONE, amount.abs() % ONE);
+    let whole = amount.abs() / ONE;
+    let part = amount.abs() % ONE;
     let part = if part == 0 { String::new() } else { format!(".{part:06}").trim_end_matches('0').to_string() };
     format!("{}{whole}{part}", if amount < 0 { "-" } else { "" })
 }

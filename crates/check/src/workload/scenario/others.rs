@@ -7,11 +7,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use check_report::{Anomaly, Report};
-use check_types::Verdict;
+use crate::report::{Anomaly, Report};
 use history::Datum;
 use history::event::Value;
 use history::import::{self, Format};
+use history::verdicts::Verdict;
 
 use super::step::{Step, StepOperation};
 use crate::workload::{CheckError, CheckRequest, Workload};

@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
+use crate::report::picture::Bar;
 use base::Time;
-use check_report::picture::Bar;
 use history::event::{EventError, EventPair, Events, Value};
 use history::{ErrorKind, Outcome};
 

@@ -99,7 +99,8 @@ fn show(history: &Transactions) -> String {
     let line = |t: u32| {
         let ops: Vec<String> = history.ops(t).iter().map(|op| history.show(op)).collect();
         let at = t as usize;
-        let (invoked, completed) = (history.invoked[at], history.completed[at] as i32);
+        let invoked = history.invoked[at];
+        let completed = history.completed[at] as i32;
         format!("[{invoked}, {completed}] {} {}\n", ops.join(", "), history.outcome[at])
     };
     (0..history.len() as u32).map(line).collect()
@@ -161,11 +162,13 @@ fn keeps_only_what_can_still_be_contradicted() {
     let mut rng = Rng::new(Seed(1).derive("long appends"));
     let mut lists: Vec<(u32, Vec<i64>)> = (0..8).map(|key| (key, Vec::new())).collect();
     let mut open = Vec::new();
-    let (mut keys, mut most) = (8, [0, 0]);
+    let mut keys = 8;
+    let mut most = [0, 0];
     for i in 0..20_000i64 {
         let (key, list) = &mut lists[rng.below(8) as usize];
         if list.len() == 32 {
-            (*key, keys) = (keys, keys + 1);
+            *key = keys;
+            keys += 1;
             list.clear();
         }
         let ticket = appends.invoke(0, &[Step::Append { key: *key, value: i }, Step::Read { key: *key }]);

@@ -60,7 +60,8 @@ fn prefix(history: &Objects, events: &[Event]) -> Objects {
 
 fn show(history: &Objects) -> String {
     let line = |call: &Call| {
-        let (from, to) = (call.invoked, call.completed as i64);
+        let from = call.invoked;
+        let to = call.completed as i64;
         format!("[{from}, {to}] {}; {}\n", object::sentence(history, call), call.outcome)
     };
     history.calls.iter().map(line).collect()
@@ -189,7 +190,9 @@ fn fenced_and_owned_locks_agree() {
 fn sessions(rng: &mut Rng, tokens: bool) -> Objects {
     let mut history = Objects::default();
     let mut free_at = [0u64; 3];
-    let (mut now, mut token, mut ids) = (10, 0, [0, 1, 2]);
+    let mut now = 10;
+    let mut token = 0;
+    let mut ids = [0, 1, 2];
     for _ in 0..rng.within(2..=4) {
         let process = rng.below(3) as u32;
         for action in [ObjectAction::Acquire, ObjectAction::Release] {
@@ -203,7 +206,8 @@ fn sessions(rng: &mut Rng, tokens: bool) -> Objects {
                 call.result = if rng.chance(0.1) { rng.below(8) as i64 } else { token };
             }
             if rng.chance(0.08) {
-                (call.outcome, call.result) = (Outcome::Info, NOTHING);
+                call.outcome = Outcome::Info;
+                call.result = NOTHING;
                 ids[process as usize] += 3;
             }
             if !rng.chance(0.08) {

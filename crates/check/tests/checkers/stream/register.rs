@@ -157,7 +157,9 @@ fn stream(registers: &mut RegisterStream, operations: u64, keys: u64, each: &mut
 fn keeps_only_what_can_still_be_contradicted() {
     for keys in [1, 100] {
         let mut registers = RegisterStream::new();
-        let (mut most_early, mut most_late, mut explained) = (0, 0, 0);
+        let mut most_early = 0;
+        let mut most_late = 0;
+        let mut explained = 0;
         stream(&mut registers, 200_000, keys, &mut |registers| {
             explained += 1;
             if explained % 1_000 == 0 {

@@ -8,8 +8,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::process::Command;
 
 use base::NodeId;
-use compose_system::{ComposeSystem, PublishedPort};
-use recorder::{Recording, Upstream};
+use deployments::compose::{ComposeSystem, PublishedPort};
+use import::recorder::{Recording, Upstream};
 use run::{RunError, RunPlan};
 
 use crate::arguments::Setting;
@@ -168,7 +168,11 @@ impl RecordedRoute {
         // The address is free only if the clients have a network namespace of their own.
         let beside_clients = listen(self.address).unwrap_or_default();
         for listener in self.listeners.iter().chain(&beside_clients) {
-            recorder::forward(listener.try_clone()?, Upstream::new(self.service(), upstream), recording.clone());
+            import::recorder::forward(
+                listener.try_clone()?,
+                Upstream::new(self.service(), upstream),
+                recording.clone(),
+            );
         }
         Ok(())
     }

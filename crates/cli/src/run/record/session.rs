@@ -11,7 +11,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use base::thread::lock;
-use recorder::Recording;
+use import::recorder::Recording;
 use runner::{Foreground, HostCommand};
 
 use super::ports::RecorderPorts;

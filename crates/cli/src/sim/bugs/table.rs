@@ -1,7 +1,7 @@
 //! Writes the measurements of `assize sim --bugs --table` as a Markdown page, with one table for
 //! each protocol.
 
-use registry::PROTOCOLS;
+use reference_system::built_in::PROTOCOLS;
 
 use super::{BugMeasurement, BugSummary, MAX_COMPARED_BASES, quantile};
 use crate::sim::SimOptions;
@@ -28,8 +28,11 @@ pub fn page(rows: &[BugMeasurement], options: &SimOptions, before: &str) -> Stri
                 continue;
             }
             let summary = |level| BugSummary::from_rows(rows, info.name, bug.name, level);
-            let (times, guided) = (COLUMNS.map(|level| summary(level).cell()).join(" | "), summary("guided"));
-            let (steps, by, source) = (guided.steps(), guided.by(), bug.source.replace('|', "\\|"));
+            let times = COLUMNS.map(|level| summary(level).cell()).join(" | ");
+            let guided = summary("guided");
+            let steps = guided.steps();
+            let by = guided.by();
+            let source = bug.source.replace('|', "\\|");
             text.push_str(&format!("| `{}` | {times} | {steps} | {by} | {source} |\n", bug.name));
         }
         text.push('\n');
@@ -67,7 +70,8 @@ fn totals(tables: &str) -> String {
 }
 
 fn introduction(options: &SimOptions) -> String {
-    let (limit, bases) = (options.time.clone().unwrap_or_else(|| "20s".into()), options.bases());
+    let limit = options.time.clone().unwrap_or_else(|| "20s".into());
+    let bases = options.bases();
     format!(
         "# Planted bugs, and how soon each is found\n\n\
          `assize sim --bugs --table FILE --for {limit} --times {bases}` measures and writes this page. Every bug is one switch in a reference \
@@ -106,7 +110,8 @@ mod tests {
         let whole = page(&all, &options, "");
         assert_eq!(page(&[], &options, &whole), whole, "nothing was measured");
 
-        let (protocol, bug) = (PROTOCOLS[1].name, PROTOCOLS[1].bugs[0].name);
+        let protocol = PROTOCOLS[1].name;
+        let bug = PROTOCOLS[1].bugs[0].name;
         let old = row_of(&whole, protocol, bug).expect("its row");
         let without = whole.replacen(old, "", 1);
         let again = page(&[row(protocol, bug)], &options, &without);

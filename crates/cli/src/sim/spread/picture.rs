@@ -3,7 +3,7 @@
 
 use std::f64::consts::TAU;
 
-use draw::{Axis, Chart, Markup, Point, Svg, markup};
+use base::draw::{Axis, Chart, Markup, Point, Svg, markup};
 use epidemic::{Epidemic, Infection, SpreadMode, expected};
 
 pub const TITLE: &str = "How a rumour spreads";
@@ -14,12 +14,14 @@ const CHART_SIZE: Point = (3.0 * SIDE - 200.0, 240.0);
 
 /// The trees and the chart as one SVG file.
 pub fn draw(epidemics: &[(&str, SpreadMode, Epidemic)]) -> String {
-    let (width, height) = (SIDE * epidemics.len() as f64, HEAD + SIDE + CHART_SIZE.1 + 90.0);
+    let width = SIDE * epidemics.len() as f64;
+    let height = HEAD + SIDE + CHART_SIZE.1 + 90.0;
     let last_round = epidemics.iter().map(|(.., epidemic)| epidemic.informed_by_round().len()).max().unwrap_or(2) - 1;
     let mut svg = Svg::default();
     for (index, (name, _, epidemic)) in epidemics.iter().enumerate() {
         let x = SIDE * (index as f64 + 0.5);
-        let (members, rounds) = (epidemic.heard.iter().flatten().count(), epidemic.informed_by_round().len() - 1);
+        let members = epidemic.heard.iter().flatten().count();
+        let rounds = epidemic.informed_by_round().len() - 1;
         svg.text(&format!("middle bold label series{index}"), (x, 20.0), name);
         svg.text("middle muted", (x, 38.0), &format!("{members} members know after {rounds} rounds"));
         svg.group("", (x, HEAD + SIDE / 2.0), &tree(epidemic, last_round as u32));
@@ -56,12 +58,14 @@ fn tree(epidemic: &Epidemic, last_round: u32) -> Svg {
         next_angle[*member] = begin;
         let (sin, cos) = (begin + sector_angle / 2.0).sin_cos();
         position[*member] = (radius(heard.round) * cos, radius(heard.round) * sin);
-        let ((x, y), (from_x, from_y)) = (position[*member], position[from]);
+        let (x, y) = position[*member];
+        let (from_x, from_y) = position[from];
         let (lines, dots) = &mut rings[heard.round as usize];
         *lines += markup!("M{:.1} {:.1}L{:.1} {:.1}", from_x, from_y, x, y);
         *dots += markup!("M{:.1} {:.1}h0", x, y);
     }
-    let (mut svg, stroke) = (Svg::default(), (600.0 / members as f64).clamp(0.15, 1.0));
+    let mut svg = Svg::default();
+    let stroke = (600.0 / members as f64).clamp(0.15, 1.0);
     for (round, (lines, dots)) in rings.into_iter().enumerate().rev().filter(|(_, ring)| !ring.0.is_empty()) {
         // From dark blue for the first round to orange for the last.
         let share = round as f64 / f64::from(last_round.max(1));

@@ -138,9 +138,10 @@ impl Case {
     }
 
     fn is_offered(&self) -> bool {
-        match self.has_link() {
-            true => self.row.takes_link() && self.testbed.has_flows(),
-            false => matches!(self.support(), Support::AnyProgram | Support::Services | Support::Netem),
+        if self.has_link() {
+            self.row.takes_link() && self.testbed.has_flows()
+        } else {
+            matches!(self.support(), Support::AnyProgram | Support::Services | Support::Netem)
         }
     }
 

@@ -1,4 +1,4 @@
-"""A server for tools/openapi/testdata/library.yaml: library.py IP PORT BUG"""
+"""A server for crates/import/testdata/openapi/library.yaml: library.py IP PORT BUG"""
 
 import json
 import sys

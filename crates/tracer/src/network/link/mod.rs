@@ -244,11 +244,12 @@ impl Links {
     fn flow_packet(&self, path: PacketPath, bytes: usize) -> FlowPacket {
         let client_node = self.links.len() - 1;
         let host = |node: usize| (node < client_node).then_some(NodeId(node as u16));
-        let mut packet = FlowPacket::default();
-        packet.hosts = [path.from, path.to].map(usize::from).map(host);
-        packet.ports = path.ports;
-        packet.bytes = bytes;
-        packet
+        FlowPacket {
+            hosts: [path.from, path.to].map(usize::from).map(host),
+            ports: path.ports,
+            bytes,
+            ..FlowPacket::default()
+        }
     }
 }
 

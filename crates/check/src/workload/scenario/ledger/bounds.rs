@@ -1,7 +1,7 @@
 //! The bounds that reads put on the initial balance of an account, and the first two that disagree.
 
-use check_object::counter::PrefixSums;
-use check_types::sort::sort_by_key;
+use crate::object::counter::PrefixSums;
+use history::verdicts::sort::sort_by_key;
 
 use super::{Account, Amount, Change, Read};
 
@@ -88,7 +88,8 @@ impl<'a> AccountBounds<'a> {
         let credits = ChangeSums::from_changes(&credits);
         let debits = ChangeSums::from_changes(&debits);
         let bound = |read: &Read<'a>| {
-            let (sent, done) = (read.step.sent, read.step.done);
+            let sent = read.step.sent;
+            let done = read.step.done;
             let limits = |credits_begun: &PrefixSums, debits_begun: &PrefixSums| Limits {
                 lower: read.value - credits_begun.until(done) - debits.ended.before(sent),
                 upper: read.value - credits.ended.before(sent) - debits_begun.until(done),

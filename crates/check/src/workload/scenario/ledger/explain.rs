@@ -1,7 +1,7 @@
 //! Explains an anomaly of an account with the requests that can have caused it.
 
-use check_report::Anomaly;
-use check_types::{AnomalyLocation, AnomalyType};
+use crate::report::Anomaly;
+use history::verdicts::{AnomalyLocation, AnomalyType};
 
 use super::bounds::Mismatch;
 use super::{Account, Change, Read, Step, show};

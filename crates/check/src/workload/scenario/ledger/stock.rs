@@ -1,6 +1,6 @@
 //! Checks that no sale takes the stock below zero.
 
-use check_types::sort::sort_by_key;
+use history::verdicts::sort::sort_by_key;
 
 use super::bounds::AccountBounds;
 use super::explain::{Explanation, races};

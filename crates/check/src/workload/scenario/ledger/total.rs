@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use check_types::{AnomalyLocation, AnomalyType};
 use history::ErrorKind;
+use history::verdicts::{AnomalyLocation, AnomalyType};
 
 use super::explain::Explanation;
 use super::{Account, Amount, Change, LedgerReport, Step, StepOperation, amount, show};
@@ -22,7 +22,8 @@ struct AuditedAccount<'a> {
 
 impl<'a> AuditedAccount<'a> {
     fn from_account(account: &Account<'a>) -> Option<AuditedAccount<'a>> {
-        let (first, last) = (account.reads.first()?, account.reads.last()?);
+        let first = account.reads.first()?;
+        let last = account.reads.last()?;
         let unexplained = last.value - first.value;
         let mut audited = AuditedAccount { last_read: last.step, unexplained, credits: 0, debits: 0 };
         for Change { step, amount, ok } in &account.changes {

@@ -30,7 +30,8 @@ fn find_existing<'a>(operations: &[&mut ObjectOperation<'a>], inferred: &mut Inf
 
 fn excuse_late_additions(operations: &mut [&mut ObjectOperation<'_>], inferred: &mut Inferred<'_>) {
     let Some(last_read) = operations.iter().rfind(|it| it.is_ok("read")) else { return };
-    let (sent, done) = (last_read.sent, last_read.done);
+    let sent = last_read.sent;
+    let done = last_read.done;
     let seen = BTreeSet::from_iter(last_read.value.items().iter().cloned());
     for operation in operations {
         if operation.is_ok("read") && operation.done > done {

@@ -1,0 +1,120 @@
+//! What is known of the searches of `assize explore`. They are few, and are read each time.
+
+use std::collections::BTreeMap;
+use std::fs::TryLockError;
+
+use serde::{Deserialize, Serialize};
+
+use crate::run_index::folder::RunsFolder;
+use crate::run_index::run::RunStatus;
+use crate::run_index::search_progress::SearchProgress;
+
+/// One search, which need not have ended.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct IndexedSearch {
+    /// Its path from the runs folder.
+    pub folder: String,
+    /// The plan's name.
+    pub name: String,
+    /// `valid`, `invalid` or `unknown`.
+    pub verdict: String,
+    /// How many runs it has made.
+    pub runs: usize,
+    /// What it has found.
+    pub failures: Vec<SearchFailure>,
+    /// How it has ended, or whether it still runs.
+    pub status: RunStatus,
+    /// How far it has come, unless it has ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: Option<SearchProgress>,
+    /// How many runs had each warning.
+    warnings: BTreeMap<String, usize>,
+}
+
+/// The failed runs of a search that probably show one bug.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SearchFailure {
+    /// Its signature.
+    pub symptom: String,
+    /// Earlier versions did not store it.
+    headline: Option<String>,
+    /// The same in the names of the user's requests and services; empty in earlier versions.
+    pub what_happened: String,
+    /// Whether it is one bug whatever the faults; earlier versions did not store that.
+    is_specific: Option<bool>,
+    /// How many runs had it.
+    pub runs: usize,
+    /// The faults of the smallest run, each with its count.
+    pub faults: BTreeMap<String, usize>,
+    /// The plan that repeats it.
+    pub plan: String,
+    /// The name of the smallest run's folder, if that is kept.
+    pub run: Option<String>,
+}
+
+impl SearchFailure {
+    /// What went wrong, for people.
+    pub fn headline(&self) -> &str {
+        self.headline.as_deref().unwrap_or(&self.symptom)
+    }
+}
+
+impl IndexedSearch {
+    /// The summary of a search that has not ended. It is newer than any `summary.json` beside it.
+    pub const PROGRESS_FILE: &str = "progress.json";
+    /// The file of a search's trials, which is locked while it runs.
+    pub const TRIALS_FILE: &str = "trials.jsonl";
+
+    /// The newest first.
+    pub(crate) fn read_all(runs: &RunsFolder) -> Vec<IndexedSearch> {
+        let folders = runs.list("explore").1.into_iter().rev();
+        folders.filter_map(|name| IndexedSearch::read(runs, format!("explore/{name}"))).collect()
+    }
+
+    fn read(runs: &RunsFolder, folder: String) -> Option<IndexedSearch> {
+        let parse = |file: &str| serde_json::from_str::<Self>(&runs.read(&format!("{folder}/{file}")).ok()??).ok();
+        if let Some(progress) = parse(Self::PROGRESS_FILE) {
+            let trials = runs.open_file(&format!("{folder}/{}", Self::TRIALS_FILE));
+            let is_locked = trials.is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)));
+            let status = if is_locked { RunStatus::Running } else { RunStatus::Unfinished };
+            return Some(IndexedSearch { folder, status, ..progress });
+        }
+        let summary = parse("summary.json")?;
+        let status = match summary.verdict.as_str() {
+            "valid" => RunStatus::Passed,
+            "invalid" => RunStatus::Failed,
+            _ => RunStatus::Unknown,
+        };
+        Some(IndexedSearch { folder, status, ..summary })
+    }
+
+    /// The headlines of its failures, and then its warnings.
+    pub fn findings(&self) -> impl Iterator<Item = &str> {
+        self.failures.iter().map(SearchFailure::headline).chain(self.warnings.keys().map(String::as_str))
+    }
+
+    /// The path of a failure's run from the runs folder.
+    pub fn run_folder(&self, failure: &SearchFailure) -> Option<String> {
+        failure
+            .run
+            .as_ref()
+            .filter(|run| !run.contains('/') && !run.starts_with('.'))
+            .map(|run| format!("{}/runs/{run}", self.folder))
+    }
+
+    /// The occurrences of each failure of each plan, the smallest first.
+    pub fn group_failures<'a>(searches: &[&'a IndexedSearch]) -> Vec<Vec<(&'a IndexedSearch, &'a SearchFailure)>> {
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for (search, failure) in searches.iter().flat_map(|search| search.failures.iter().map(move |it| (*search, it)))
+        {
+            // Most bugs break the history; then the faults tell them apart.
+            let is_specific = failure.is_specific.unwrap_or_else(|| report::signature::is_specific(&failure.symptom));
+            let cause = if is_specific { Vec::new() } else { Vec::from_iter(failure.faults.keys()) };
+            groups.entry((&search.name, &failure.symptom, cause)).or_default().push((search, failure));
+        }
+        groups.values_mut().for_each(|group| group.sort_by_key(|(_, failure)| failure.faults.values().sum::<usize>()));
+        groups.into_values().collect()
+    }
+}

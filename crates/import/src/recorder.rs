@@ -1,0 +1,21 @@
+//! The proxy behind `assize run --record`. It forwards every byte unchanged, and writes the
+//! HTTP/1.x requests and responses that it sees to a HAR file. Other protocols pass through without
+//! being recorded.
+//!
+//! - [`forward`]: relays the connections of a port to an [`Upstream`].
+//! - `tap`: finds the requests and responses in the bytes of a connection, without I/O.
+//! - `entry`: converts a request and its response to an entry of HAR 1.2.
+//! - [`Recording`]: counts the entries, up to a limit.
+//! - `har_file`: writes the file so that only its owner can read it, and it is always valid JSON.
+
+mod entry;
+mod har_file;
+mod recording;
+mod relay;
+mod tap;
+#[cfg(test)]
+mod tests;
+
+pub use recording::{Recording, RecordingCounts};
+pub use relay::{Upstream, forward};
+pub use tap::HttpTap;

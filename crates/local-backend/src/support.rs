@@ -1,0 +1,80 @@
+//! Decides which faults can be injected into processes on this machine.
+
+use base::NodeId;
+use fault::{ClusterView, FaultAction, Injection, Requirement};
+use runner::Unsupported;
+use sut::{Launch, System};
+use testbed::{Capability, Namespaces};
+
+/// Why a testbed with these capabilities cannot inject a fault. `bypassed`: the nodes could use
+/// relays, and the plan has turned them off.
+pub(crate) fn unsupported(
+    capabilities: &[Capability],
+    bypassed: bool,
+    injection: &Injection,
+    system: &System,
+) -> Option<Unsupported> {
+    let kind = injection.spec.kind;
+    if let Some(need) = kind.needs.iter().find(|need| matches!(need, Requirement::Clock | Requirement::Disk)) {
+        let reason = format!("it needs {need}, which processes on this machine do not leave to us");
+        let hint = match system.deployment.state_machines() {
+            Some(_) if !injection.spec.effect.fails_disks() && injection.spec.effect.damages_file().is_none() => {
+                "run it in the simulated world: `--set testbed=simulated`"
+            }
+            _ => "run it in virtual time: `--set testbed=virtual`",
+        };
+        return Some(Unsupported::new(&reason, hint));
+    }
+    if injection.spec.flows().is_some() && !capabilities.contains(&Capability::has(fault::RESET.name)) {
+        return Some(Unsupported::new("on loopback all traffic has the same addresses", &Namespaces::way_in()));
+    }
+    let actions = injection.actions(&ClusterView::new(system.nodes(), Some(NodeId(0))));
+    let is_needed = |capability: &&Capability| {
+        capability.fault == kind.name || actions.iter().any(|action| requires(action, capability.fault))
+    };
+    let lack = capabilities.iter().filter(is_needed).find_map(|capability| capability.lack.as_ref())?;
+    Some(if bypassed && actions.iter().any(|action| matches!(action, FaultAction::Link { .. })) {
+        Unsupported::new(
+            "`relays = false` lets nodes dial each other directly",
+            "take `relays = false` out of the plan",
+        )
+    } else {
+        Unsupported::new(&lack.why, &lack.hint)
+    })
+}
+
+/// Whether network namespaces can inject a fault.
+pub(crate) fn namespaces_offer(injection: &Injection, _: &System) -> bool {
+    !injection.spec.kind.needs.iter().any(|need| matches!(need, Requirement::Clock | Requirement::Disk))
+}
+
+/// The same for loopback, which can break only the links that run through its relays.
+pub(crate) fn loopback_offers(injection: &Injection, system: &System) -> bool {
+    let has_relays = matches!(system.info().launch, Launch::Processes { relayed: true, .. });
+    let is_possible = |action: &FaultAction| match action {
+        FaultAction::Link { .. } => has_relays,
+        FaultAction::Packets { .. } => false,
+        _ => true,
+    };
+    let actions = injection.actions(&ClusterView::new(system.nodes(), Some(NodeId(0))));
+    namespaces_offer(injection, system) && injection.spec.flows().is_none() && actions.iter().all(is_possible)
+}
+
+/// Whether this action needs the testbed's capability `fault`, whichever kind of fault it comes
+/// from.
+fn requires(action: &FaultAction, fault: &str) -> bool {
+    match (action, fault) {
+        (FaultAction::Link { rule, .. }, "partition") => rule.cut,
+        (FaultAction::Link { rule, .. }, "loss") => rule.loss > 0.0,
+        (FaultAction::Link { rule, .. }, "delay") => !rule.delay.is_zero() || !rule.jitter.is_zero(),
+        (FaultAction::Packets { rule, .. }, "duplicate") => rule.duplicate > 0.0,
+        (FaultAction::Packets { rule, .. }, "reorder") => rule.reorder > 0.0,
+        (FaultAction::Packets { rule, .. }, "bandwidth") => rule.bandwidth.is_some(),
+        _ => false,
+    }
+}
+
+pub(crate) fn unsupported_when_attached() -> Unsupported {
+    let hint = "define the fault in `[faults.commands]`, or let the run start the system (`kind = \"command\"`)";
+    Unsupported::new("built-in faults cannot be injected into a system that runs already", hint)
+}

@@ -1,0 +1,64 @@
+//! The flag by which Ctrl-C or a caller stops a run.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Instant;
+
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+
+/// A signal that is repeated sooner is the same request: `timeout` signals its child, and then its
+/// whole process group.
+const MIN_REPEAT_MS: u64 = 1000;
+
+/// Whether the user wants the run to stop. A signal handler sets it, and every wait loop reads it.
+#[derive(Clone, Debug, Default)]
+pub struct Stop(Arc<AtomicBool>);
+
+impl Stop {
+    /// A flag that SIGINT, SIGTERM and SIGHUP set. If SIGINT or SIGTERM comes again after a second
+    /// or more, the process ends at once. Under `nohup`, SIGHUP stays ignored.
+    ///
+    /// # Errors
+    /// If the handlers cannot be installed.
+    pub fn on_signals() -> std::io::Result<Stop> {
+        let stop = Stop::default();
+        for signal in [SIGINT, SIGTERM] {
+            exit_if_repeated(signal)?;
+            signal_hook::flag::register(signal, Arc::clone(&stop.0))?;
+        }
+        if !is_ignored(SIGHUP) {
+            signal_hook::flag::register(SIGHUP, Arc::clone(&stop.0))?;
+        }
+        Ok(stop)
+    }
+
+    /// Requests the stop.
+    pub fn set(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the stop was requested.
+    pub fn is_set(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+#[allow(unsafe_code, reason = "the safe handlers of signal-hook cannot read a clock")]
+fn exit_if_repeated(signal: i32) -> std::io::Result<()> {
+    let epoch = Instant::now();
+    let first_ms = AtomicU64::new(u64::MAX);
+    let handler = move || {
+        let now_ms = epoch.elapsed().as_millis() as u64;
+        if now_ms.saturating_sub(first_ms.fetch_min(now_ms, Ordering::Relaxed)) >= MIN_REPEAT_MS {
+            signal_hook::low_level::exit(130);
+        }
+    };
+    // SAFETY: the handler uses only an atomic, `clock_gettime` and `_exit`, which are async-signal-safe.
+    unsafe { signal_hook::low_level::register(signal, handler) }.map(drop)
+}
+
+fn is_ignored(signal: i32) -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+    mask.is_some_and(|mask| mask & (1 << (signal - 1)) != 0)
+}
