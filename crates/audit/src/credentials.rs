@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use plan::secret::is_secret_name;
 use plan::template::{DoubledBraces, Template, placeholders};
-use regex_lite::Regex;
+use regex::Regex;
 use runner::secrets::generated_secret;
 
 /// A name and its value: in a query, a form, a cookie or a command line, in JSON, and in XML.

@@ -11,7 +11,7 @@ use base::Rng;
 use base::units::show_duration;
 use plan::reference::{Field, field};
 use plan::{Share, Table};
-use regex_lite::Regex;
+use regex::Regex;
 use serde::{Deserialize, Serialize};
 
 use crate::flow::Flow;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use base::NodeId;
 use plan::Table;
 use plan::reference::{Field, field};
-use regex_lite::Regex;
+use regex::Regex;
 
 pub(crate) const NTH: Field = field("nth", "whole number", "`1`", "at which of these events or calls it begins");
 
@@ -335,7 +335,7 @@ pub fn pattern_of(subject: &str) -> String {
             let is_temporary = (is_hidden || word.starts_with("tmp")) && looks_random(word);
             let varies = word.contains(|c: char| c.is_ascii_digit()) || is_temporary;
             if !(varies && in_wildcard) {
-                pattern += &regex_lite::escape(&separators);
+                pattern += &regex::escape(&separators);
                 pattern += if varies { ".*" } else { word };
             }
             separators.clear();
@@ -344,7 +344,7 @@ pub fn pattern_of(subject: &str) -> String {
         separators += &piece[word.len()..];
     }
     if end.is_none() {
-        pattern += &regex_lite::escape(&separators);
+        pattern += &regex::escape(&separators);
         pattern.push('$');
     }
     pattern

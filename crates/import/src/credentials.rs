@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 
 use base64::Engine;
 use plan::secret::Secrets;
-use regex_lite::{Captures, Regex};
+use regex::{Captures, Regex};
 
 use crate::request::{
     Body, HttpRequest, decode, encode, fixed_text, has_placeholder, literal, outside_placeholders, split_user,

@@ -204,7 +204,7 @@ impl FaultPolicy {
 /// The settings of the oracles, which check the nodes after a run.
 #[derive(Debug, Default)]
 pub(crate) struct OracleSettings {
-    pub log_patterns: Vec<regex_lite::Regex>,
+    pub log_patterns: Vec<regex::Regex>,
     pub command: Option<String>,
     pub command_timeout: Duration,
 }

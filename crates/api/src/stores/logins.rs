@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use percent_encoding::percent_decode_str;
-use regex_lite::Regex;
+use regex::Regex;
 
 use crate::stores::network::ServiceDescription;
 use crate::stores::store::StoreProduct;

@@ -8,7 +8,7 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-use regex_lite::{Captures, Regex};
+use regex::{Captures, Regex};
 use serde_json::Value as Json;
 
 use super::body::{body_values, nth};
@@ -328,7 +328,7 @@ impl<'a> Correlator<'a> {
             Ok(_) if index == at => r"(\d+)".to_string(),
             Ok(_) => r"\d+".to_string(),
             Err(_) if index == at => r#"([\w.~-]*\d[\w.~-]*)"#.to_string(),
-            Err(_) => regex_lite::escape(segment),
+            Err(_) => regex::escape(segment),
         };
         let pattern = Vec::from_iter(segments.iter().enumerate().map(pattern)).join("/") + end;
         self.latest_pages().filter(|(_, page)| page.text.contains(path)).find_map(|(step, page)| {
@@ -342,8 +342,7 @@ impl<'a> Correlator<'a> {
     fn in_query(&self, path: &str, name: &str, value: &str) -> Option<Source> {
         const MAX_LINKS: usize = 100;
         let file = path.split_inclusive('/').next_back()?;
-        let pattern =
-            format!(r#"{}\?(?:[^"\s]*[&;])?{}=([\w.~-]+)"#, regex_lite::escape(file), regex_lite::escape(name));
+        let pattern = format!(r#"{}\?(?:[^"\s]*[&;])?{}=([\w.~-]+)"#, regex::escape(file), regex::escape(name));
         self.latest_pages().find_map(|(step, page)| {
             let number = page.match_index(&pattern, &format!("{name}="), value).filter(|it| *it < MAX_LINKS)?;
             Some(Source::new(step, name, nth("regex", &pattern, number)))
@@ -365,7 +364,7 @@ impl<'a> Correlator<'a> {
             // The name before the value, without other values that may change.
             let context = before.chars().rev().take(24).take_while(|c| !c.is_ascii_digit() && !"\n,;&?{<".contains(*c));
             let context = &before[before.len() - context.map(char::len_utf8).sum::<usize>()..];
-            let pattern = format!(r"{}([\w+/=.:-]+)", regex_lite::escape(context.trim_start()));
+            let pattern = format!(r"{}([\w+/=.:-]+)", regex::escape(context.trim_start()));
             let number = (context.len() >= 4).then(|| text.match_index(&pattern, "", value))??;
             let extractor =
                 if is_in_body { nth("regex", &pattern, number) } else { headers::in_headers(&pattern).into() };

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use base64::Engine;
-use regex_lite::Regex;
+use regex::Regex;
 use serde_json::Value as Json;
 
 use super::multipart;

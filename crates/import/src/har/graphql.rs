@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use regex_lite::Regex;
+use regex::Regex;
 
 /// After the brace that opens the query come perhaps an alias, and then the field.
 static FIRST_FIELD: LazyLock<Regex> = LazyLock::new(|| {

@@ -1,7 +1,7 @@
 //! The values in a response's headers that a later request may send: cookies, the ids in
 //! `Location`, and the values of other headers.
 
-use regex_lite::Regex;
+use regex::Regex;
 
 use super::entry::Entry;
 use super::takes::Source;
@@ -29,7 +29,7 @@ pub(super) fn values(chain: &[Entry], step: usize) -> Vec<(String, Source)> {
         found.push((value.into(), cookie));
     }
     for (name, value) in last.set_cookies().filter(|(_, value)| value.starts_with('"')) {
-        let extractor = in_headers(&format!(r#"^set-cookie: {}="([^"]+)""#, regex_lite::escape(name)));
+        let extractor = in_headers(&format!(r#"^set-cookie: {}="([^"]+)""#, regex::escape(name)));
         found.push((value.trim_matches('"').into(), source(name, extractor.into())));
     }
     for (name, value) in &last.headers {
@@ -73,7 +73,7 @@ pub(super) fn location_values(entry: &Entry) -> Vec<(&str, String, String)> {
     }
     for (name, value) in parameters.split(['&', '#']).filter_map(|pair| pair.split_once('=')) {
         if is_token(value) || value.parse::<u64>().is_ok() {
-            values.push((value, name.into(), format!(r".*[?&#]{}=([^&#\s]+)", regex_lite::escape(name))));
+            values.push((value, name.into(), format!(r".*[?&#]{}=([^&#\s]+)", regex::escape(name))));
         }
     }
     values.retain(|(value, ..)| !value.is_empty());

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, HashMap};
 
-use regex_lite::Regex;
+use regex::Regex;
 
 /// The end of a word tells it from the others, and keeps the index small.
 const MAX_KEY_BYTES: usize = 256;

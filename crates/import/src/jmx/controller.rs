@@ -1,6 +1,6 @@
 //! Translates logic controllers into groups of steps.
 
-use regex_lite::Regex;
+use regex::Regex;
 
 use super::Translator;
 use super::element::Element;

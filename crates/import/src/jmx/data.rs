@@ -1,7 +1,7 @@
 //! Translates the elements that give variables a value whenever their controller begins a pass: CSV
 //! data sets, random variables, counters and user parameters.
 
-use regex_lite::Regex;
+use regex::Regex;
 
 use super::Translator;
 use super::element::Element;

@@ -1,6 +1,6 @@
 //! Translates extractors into `take`, and assertions into `check`.
 
-use regex_lite::Regex;
+use regex::Regex;
 
 use super::Translator;
 use super::element::Element;
@@ -196,7 +196,7 @@ impl Translator<'_> {
             "HtmlExtractor" if attribute.is_empty() => Settings::of("css", selector),
             "HtmlExtractor" => Settings::of("css", selector).with("attribute", attribute),
             "BoundaryExtractor" => {
-                let [left, right] = [left, right].map(|text| regex_lite::escape(&text));
+                let [left, right] = [left, right].map(|text| regex::escape(&text));
                 let start = if left.is_empty() { "^" } else { &left };
                 Settings::of("regex", format!("(?s){start}(.*{}){right}", if right.is_empty() { "" } else { "?" }))
             }
@@ -353,7 +353,7 @@ impl Translator<'_> {
         let pattern = self.fixed(pattern, line).ok_or(HAS_VARIABLE)?;
         // JMeter reads a brace that begins no repetition as text, and `$` also matches before a last line break.
         let braces = Regex::new(r"\\.|\{\d+,?\d*\}|\{|\$$").expect("a valid pattern");
-        let escape = |found: &regex_lite::Captures<'_>| match &found[0] {
+        let escape = |found: &regex::Captures<'_>| match &found[0] {
             "{" => r"\{".to_string(),
             "$" if !pattern.contains("(?m") => r"\n?$".to_string(),
             escaped @ (r"\<" | r"\>") => escaped[1..].to_string(),
@@ -411,7 +411,7 @@ impl Translator<'_> {
             }
             let pattern = match kind & (SUBSTRING | EQUALS) {
                 0 => self.regex(text, line)?,
-                _ => regex_lite::escape(&self.fixed(text, line).ok_or(HAS_VARIABLE)?),
+                _ => regex::escape(&self.fixed(text, line).ok_or(HAS_VARIABLE)?),
             };
             patterns.push(if kind & (MATCHES | EQUALS) == 0 { pattern } else { format!("^(?:{pattern})$") });
         }

@@ -1,6 +1,6 @@
 //! Makes up strings and numbers that fit a schema.
 
-use regex_lite::{Regex, RegexBuilder};
+use regex::{Regex, RegexBuilder};
 use serde_json::Value;
 
 use crate::openapi::document::{items, text};

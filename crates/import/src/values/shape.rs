@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::LazyLock;
 
-use regex_lite::Regex;
+use regex::Regex;
 
 /// A shorter value is in two places by chance too often.
 const MIN_TOKEN_BYTES: usize = 8;

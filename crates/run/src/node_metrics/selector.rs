@@ -1,6 +1,6 @@
 //! Selectors as in PromQL: `http_requests_total{code=~"5..",method!="GET"}`.
 
-use regex_lite::Regex;
+use regex::Regex;
 
 use super::labels::{SeriesLabel, split_labels, split_name};
 
@@ -49,7 +49,7 @@ impl SeriesSelector {
 impl LabelMatcher {
     fn from_label(label: &SeriesLabel<'_>) -> Result<LabelMatcher, String> {
         let SeriesLabel { name, operator, value } = label;
-        let pattern = if operator.ends_with('~') { value.clone() } else { regex_lite::escape(value) };
+        let pattern = if operator.ends_with('~') { value.clone() } else { regex::escape(value) };
         let pattern = Regex::new(&format!("^(?s:{pattern})$"))
             .map_err(|error| format!("`{value}` is not a regular expression: {error}"))?;
         Ok(LabelMatcher { label: name.to_string(), pattern, is_negated: operator.starts_with('!') })

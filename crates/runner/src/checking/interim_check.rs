@@ -15,7 +15,7 @@ use crate::run_folder::test_runs::{TestOutcome, TestRun};
 /// The checks of a plan that need no finished run. Each call reads all records so far.
 pub struct InterimCheck {
     checker: HistoryChecker,
-    log_patterns: Vec<regex_lite::Regex>,
+    log_patterns: Vec<regex::Regex>,
     nodes: usize,
     has_steps: bool,
     /// That of the clients.

@@ -71,7 +71,7 @@ pub(crate) fn read_test_records(plan: &RunPlan, folder: &Folder) -> OracleFindin
 }
 
 /// Whether a test, an assertion or a log pattern has already failed a run in virtual time.
-pub(crate) fn have_failed(patterns: &[regex_lite::Regex], nodes: usize, folder: &Folder) -> bool {
+pub(crate) fn have_failed(patterns: &[regex::Regex], nodes: usize, folder: &Folder) -> bool {
     let matches = || log_patterns::search(patterns, nodes, folder).iter().any(Finding::is_failure);
     test_results::has_certain_failure(folder)
         || assertions::has_failed_so_far(folder)

@@ -5,7 +5,7 @@ use std::time::Duration;
 use base::NodeId;
 use plan::Table;
 use plan::reference::{Section, field};
-use regex_lite::Regex;
+use regex::Regex;
 use sut::{NodeTemplates, System, Transport};
 
 use crate::extension::hook::HookStage;

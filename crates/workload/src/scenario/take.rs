@@ -82,7 +82,7 @@ pub(super) fn source(table: &Table<'_>) -> Option<(&'static str, Datum)> {
 pub(super) fn regex_groups(table: &Table<'_>, key: &str, pattern: &str) -> Option<usize> {
     let help = "look-around, back-references, Unicode classes and placeholders are not supported";
     let report = |error| table.error(key, format!("`{pattern}` is not a regular expression: {error}"), help);
-    regex_lite::Regex::new(pattern).map_err(report).ok().map(|regex| regex.captures_len() - 1)
+    regex::Regex::new(pattern).map_err(report).ok().map(|regex| regex.captures_len() - 1)
 }
 
 fn css(table: &Table<'_>, key: &str, selector: &str, attribute: &str) -> Option<Datum> {

@@ -5,7 +5,7 @@
 use std::sync::LazyLock;
 
 use import::openapi::{has_word, is_id, words};
-use regex_lite::Regex;
+use regex::Regex;
 use serde_json::{Value, json};
 
 use crate::engine::file::template::plain_text;

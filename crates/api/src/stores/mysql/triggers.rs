@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use regex_lite::Regex;
+use regex::Regex;
 
 use super::client::SESSION_SETTINGS;
 use super::table::{MysqlTable, MysqlTables};

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::sync::LazyLock;
 
-use regex_lite::Regex;
+use regex::Regex;
 
 /// Reads a version; `None` if it is not one of this order.
 pub type VersionOrder = fn(&str) -> Option<Version>;

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use html_escape::decode_html_entities;
 use lol_html::html_content::{Element, TextChunk};
 use lol_html::{ElementContentHandlers, HtmlRewriter, Selector, Settings};
-use regex_lite::Regex;
+use regex::Regex;
 
 /// Compiled patterns by their text; `None` for an invalid one. They come from the plan, so there
 /// are few.

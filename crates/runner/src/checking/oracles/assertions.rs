@@ -12,7 +12,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-use regex_lite::Regex;
+use regex::Regex;
 use report::{Finding, FindingKind};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

@@ -1,7 +1,7 @@
 //! Searches the nodes' logs for the plan's `check.log_patterns`.
 
 use base::NodeId;
-use regex_lite::Regex;
+use regex::Regex;
 use report::{EvidenceLine, Finding, FindingKind};
 
 use crate::run_folder::folder::{Folder, node_logs, short_path};

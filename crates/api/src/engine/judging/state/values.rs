@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use import::openapi::paths::singular;
 use import::openapi::{has_word, is_id, words};
-use regex_lite::Regex;
+use regex::Regex;
 use serde_json::Value;
 
 use super::TAG;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use percent_encoding::percent_decode_str;
-use regex_lite::Regex;
+use regex::Regex;
 
 use crate::engine::file::template::{plain_text, scalar_fields};
 use crate::engine::judging::answers::ApiResponse;

@@ -1,6 +1,6 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use regex_lite::Regex;
+use regex::Regex;
 use serde_json::json;
 
 use super::*;

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use history::event::Value;
-use regex_lite::Regex;
+use regex::Regex;
 
 const MAX_NAME_CHARACTERS: usize = 80;
 /// Of a longer list, only the last items are shown.
