@@ -102,6 +102,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("turn-calls", call_decoders::TURNS),
     ("output", local::OUTPUT),
     ("site-path", local::SITE_PATH),
+    ("lazy-json", small_parsers::LAZY_JSON),
     ("proc", small_parsers::PROC),
     ("line", small_parsers::LINE),
 ];

@@ -17,6 +17,10 @@ pub const LINE: Target = (line, || {
     texts(&["A=\"$A\" b '${C?}' >d; e\\ f | `g`", "10.0.0.0/24", "p99.9 <= 20ms", "file\tverdict\na\tvalid\n", &lock])
 });
 
+/// The responses from which steps take values. Reading them in parts must give what reading them whole gives.
+pub const LAZY_JSON: Target =
+    (|input| with_text(input, lazy_json), || texts(&[r#"{"a": [1, {"b": "c\n"}, null], "7": -1.5e3}"#]));
+
 /// Captured packets, DNS queries, and two requests from which the audit forges a third.
 pub const PACKET: Target = (packet, || {
     let packet = b"E\0\0\0\0\0\0\0\0\x06\0\0\x7f\0\0\x01\x7f\0\0\x01\0\x01\0\x02\0\0\0\0\0\0\0\0P\0\0\0\0\0\0\0a";
@@ -27,6 +31,15 @@ pub const PACKET: Target = (packet, || {
         b"PUT /a HTTP/1.1\r\nA: b\r\n\r\n\xf5PUT /b HTTP/1.1\r\nContent-Length: 1\r\n\r\n1".into(),
     ]
 });
+
+fn lazy_json(text: &str) {
+    let lazy = history::LazyJson::parse(text);
+    let whole = history::Datum::parse(text).ok();
+    assert_eq!(lazy.as_ref().and_then(history::LazyJson::to_datum), whole);
+    let (Some(lazy), Some(whole)) = (lazy, whole) else { return };
+    let parts = whole.items().iter().chain(whole.pairs().iter().map(|(_, value)| value)).cloned().map(Some);
+    assert!(lazy.members().iter().map(|member| member.value.to_datum()).eq(parts));
+}
 
 fn proc(text: &str) {
     audit::parse_socket_address(text);

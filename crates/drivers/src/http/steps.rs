@@ -51,7 +51,7 @@ mod tests;
 
 use crate::http::cookies::CookieJar;
 use extract::{StepResponse, Taken};
-use page::ResponseBody;
+use page::{BodyText, ResponseBody};
 use redact::Redactor;
 use redirect::{KnownServers, StepRequest};
 
@@ -183,7 +183,8 @@ impl StepExchange {
         let error = response.error_kind();
         let content_type =
             self.headers("content-type").next().filter(|kind| self.events.is_none() || kind.contains("grpc"));
-        let page = ResponseBody::new(&response.body, content_type);
+        let body = BodyText::decode(&response.body, content_type);
+        let page = ResponseBody::new(&body);
         let elapsed = self.now.since(self.began);
         let response = StepResponse { status, headers: &self.headers, page, jar: &self.jar, elapsed };
         let taken = response.take(step);

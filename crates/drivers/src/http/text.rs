@@ -52,9 +52,14 @@ pub(crate) fn verified_json_number(value: &Value, padding: &Padding) -> Result<u
     }
 }
 
+/// The name that one token of a JSON pointer stands for.
+pub(crate) fn pointer_token(token: &str) -> String {
+    token.replace("~1", "/").replace("~0", "~")
+}
+
 /// The element or member that one token of a JSON pointer names.
 pub(crate) fn json_child<'a>(parent: &'a Datum, token: &str) -> Option<&'a Datum> {
-    let name = token.replace("~1", "/").replace("~0", "~");
+    let name = pointer_token(token);
     match parent {
         Datum::List(items) => items.get(name.parse::<usize>().ok()?),
         // A key that looks like a number was parsed as one.

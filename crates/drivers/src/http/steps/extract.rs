@@ -6,7 +6,7 @@ use std::time::Duration;
 use history::Datum;
 
 use super::page::{self, ResponseBody};
-use super::patterns::{css_matches, regex_matches};
+use super::patterns::{css_matches, is_match, regex_matches};
 use super::redact::Redactor;
 use super::{pairs, words};
 use crate::http::cookies::CookieJar;
@@ -66,11 +66,11 @@ impl StepResponse<'_> {
             ["cookie", name] => self.jar.newest(name).map(Datum::from).into_iter().collect(),
             ["text", before, after] => page.between(before, after).take(limit).collect(),
             ["css", selector, attribute] => {
-                css_matches(selector, attribute, &page.text, limit).iter().map(|text| Datum::from(&**text)).collect()
+                css_matches(selector, attribute, page.text, limit).iter().map(|text| Datum::from(&**text)).collect()
             }
             ["regex", pattern] => {
                 let group = option(extractor, "group").and_then(Datum::integer).map(|group| group as usize);
-                let text = if option(extractor, "in").is_some() { self.headers } else { &page.text };
+                let text = if option(extractor, "in").is_some() { self.headers } else { page.text };
                 regex_matches(pattern, group, text, limit).into_iter().map(Datum::from).collect()
             }
             _ => Vec::new(),
@@ -127,7 +127,7 @@ impl StepResponse<'_> {
         let reason = match (pointers("present").find(|it| !is_found(it)), pointers("absent").find(is_found)) {
             (Some(pointer), _) => format!("there is no value at `{pointer}`"),
             (_, Some(pointer)) => format!("there is a value at `{pointer}`"),
-            _ if pointers("absent").next().is_some() && !is_found(&"") => "the answer is not JSON".into(),
+            _ if pointers("absent").next().is_some() && !self.page.is_json() => "the answer is not JSON".into(),
             _ => return None,
         };
         Some(format!("{reason}: {}", redactor.excerpt(&self.page)))
@@ -135,7 +135,7 @@ impl StepResponse<'_> {
 
     fn size_mismatch(&self, check: &Datum) -> Option<String> {
         let [min, max] = ["min_size", "max_size"].map(|key| check.get(key).and_then(Datum::integer));
-        let size = self.page.size as i64;
+        let size = self.page.size() as i64;
         let too_small = min.filter(|min| size < *min).map(|min| format!("expected at least {min} bytes, not {size}"));
         too_small
             .or_else(|| max.filter(|max| size > *max).map(|max| format!("expected at most {max} bytes, not {size}")))
@@ -151,9 +151,7 @@ impl StepResponse<'_> {
         let headers = check.get("in").map(|_| self.headers);
         RULES.into_iter().find_map(|(key, is_wanted, verb)| {
             let is_found = |text: &str| match headers {
-                _ if key.ends_with("regex") => {
-                    !regex_matches(text, Some(0), headers.unwrap_or(&self.page.text), 1).is_empty()
-                }
+                _ if key.ends_with("regex") => is_match(text, headers.unwrap_or(self.page.text)),
                 Some(headers) => headers.contains(text),
                 None => self.page.contains(text),
             };
@@ -175,7 +173,7 @@ impl StepResponse<'_> {
             let passes = |value: &Datum| match expected.text().filter(|_| key == "json_regex") {
                 Some(pattern) => {
                     let text = value.text().map_or_else(|| value.to_string(), str::to_string);
-                    !regex_matches(pattern, Some(0), &text, 1).is_empty()
+                    is_match(pattern, &text)
                 }
                 None => page::alike(value, expected),
             };

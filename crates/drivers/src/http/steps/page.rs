@@ -4,23 +4,23 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 
 use encoding_rs::{Encoding, UTF_8};
-use history::Datum;
+use history::{Datum, LazyJson, Member};
 use html_escape::decode_html_entities;
+use memchr::{memchr, memmem};
 
-/// A response body, parsed as JSON on demand.
-pub(super) struct ResponseBody<'a> {
-    pub text: Cow<'a, str>,
+/// A response body as text.
+pub(super) struct BodyText<'a> {
+    text: Cow<'a, str>,
     /// In bytes, before it became text.
-    pub size: usize,
+    size: usize,
     /// HTML or XML, in which `&amp;` is `&`.
     is_markup: bool,
     /// A message of gRPC, whose fields also go by their names in lowerCamelCase.
     is_protobuf: bool,
-    json: OnceCell<Option<Datum>>,
 }
 
-impl<'a> ResponseBody<'a> {
-    pub(super) fn new(body: &'a [u8], content_type: Option<&str>) -> ResponseBody<'a> {
+impl<'a> BodyText<'a> {
+    pub(super) fn decode(body: &'a [u8], content_type: Option<&str>) -> BodyText<'a> {
         let kind = content_type.map(str::to_ascii_lowercase);
         let type_contains = |words: [&str; 2]| kind.as_ref().map(|kind| words.iter().any(|word| kind.contains(word)));
         let is_markup = type_contains(["html", "xml"]);
@@ -33,17 +33,41 @@ impl<'a> ResponseBody<'a> {
         let text = charset.unwrap_or(UTF_8).decode(body).0;
         let is_markup = is_markup.unwrap_or_else(|| text.trim_start().starts_with('<'));
         let is_protobuf = kind.is_some_and(|kind| kind.starts_with("application/grpc"));
-        ResponseBody { text, size: body.len(), is_markup, is_protobuf, json: OnceCell::new() }
+        BodyText { text, size: body.len(), is_markup, is_protobuf }
+    }
+}
+
+/// A response body that remembers what has been parsed of it.
+pub(super) struct ResponseBody<'a> {
+    pub text: &'a str,
+    body: &'a BodyText<'a>,
+    json: OnceCell<Option<LazyJson<'a>>>,
+    /// The text as a browser shows it, if that differs.
+    shown: OnceCell<Option<Cow<'a, str>>>,
+}
+
+impl<'a> ResponseBody<'a> {
+    pub(super) fn new(body: &'a BodyText<'a>) -> ResponseBody<'a> {
+        ResponseBody { text: &body.text, body, json: OnceCell::new(), shown: OnceCell::new() }
+    }
+
+    /// In bytes, before it became text.
+    pub(super) fn size(&self) -> usize {
+        self.body.size
     }
 
     /// Whether the text is in the page, as it is written or as a browser shows it.
     pub(super) fn contains(&self, text: &str) -> bool {
-        self.text.contains(text) || (self.is_markup && decode_html_entities(&*self.text).contains(text))
+        let is_in = |page: &str| memmem::find(page.as_bytes(), text.as_bytes()).is_some();
+        let has_entities = || self.body.is_markup && memchr(b'&', self.text.as_bytes()).is_some();
+        let shown = || has_entities().then(|| decode_html_entities(self.text));
+        is_in(self.text) || self.shown.get_or_init(shown).as_deref().is_some_and(is_in)
     }
 
     /// Each text between two delimiters; without `after`, up to the next white space.
     pub(super) fn between(&self, before: &str, after: &str) -> impl Iterator<Item = Datum> {
-        self.text.match_indices(before).map_while(move |(at, _)| self.text_from(at + before.len(), after))
+        let starts = memmem::find_iter(self.text.as_bytes(), before).filter(|at| self.text.is_char_boundary(*at));
+        starts.map_while(move |at| self.text_from(at + before.len(), after))
     }
 
     fn text_from(&self, start: usize, after: &str) -> Option<Datum> {
@@ -52,7 +76,7 @@ impl<'a> ResponseBody<'a> {
             if after.is_empty() { rest.find(char::is_whitespace).unwrap_or(rest.len()) } else { rest.find(after)? };
         let is_inside = |open, close| preceding.rfind(open) > preceding.rfind(close);
         // Scripts and CDATA sections have no entities.
-        let has_entities = self.is_markup
+        let has_entities = self.body.is_markup
             && rest[..end].contains('&')
             && !is_inside("<script", "</script")
             && !is_inside("<![CDATA[", "]]>");
@@ -61,7 +85,7 @@ impl<'a> ResponseBody<'a> {
 
     /// The JSON value, or else the text.
     pub(super) fn whole(&self) -> Datum {
-        self.json().cloned().unwrap_or_else(|| self.text.trim().into())
+        self.json().and_then(LazyJson::to_datum).unwrap_or_else(|| self.text.trim().into())
     }
 
     /// What a JSON pointer (RFC 6901) points at. `*` stands for every item of a list, and for every
@@ -69,32 +93,37 @@ impl<'a> ResponseBody<'a> {
     pub(super) fn all_at(&self, pointer: &str) -> Vec<Datum> {
         let mut found = Vec::from_iter(self.json());
         for segment in pointer.split('/').skip(1) {
+            let name = crate::http::text::pointer_token(segment);
             for value in std::mem::take(&mut found) {
-                match crate::http::text::json_child(value, segment) {
-                    None if segment == "*" => {
-                        found.extend(value.items().iter().chain(value.pairs().iter().map(|it| &it.1)))
-                    }
+                match value.member(&name) {
+                    None if segment == "*" => found.extend(value.members().iter().map(|member| &member.value)),
                     None if segment == "**" => {
                         let mut pending = vec![value];
                         while let Some(value) = pending.pop() {
                             found.push(value);
-                            pending.extend(value.items().iter().chain(value.pairs().iter().map(|it| &it.1)).rev());
+                            pending.extend(value.members().iter().map(|member| &member.value).rev());
                         }
                     }
-                    None if self.is_protobuf => {
+                    None if self.body.is_protobuf => {
                         let letters = |name: &str| name.replace('_', "").to_ascii_lowercase();
-                        let is_named = |key: &Datum| key.text().is_some_and(|key| letters(key) == letters(segment));
-                        found.extend(value.pairs().iter().find(|(key, _)| is_named(key)).map(|(_, value)| value));
+                        let is_named = |member: &&Member<'_>| {
+                            member.name.as_ref().is_some_and(|it| letters(it) == letters(segment))
+                        };
+                        found.extend(value.members().iter().find(is_named).map(|member| &member.value));
                     }
                     child => found.extend(child),
                 }
             }
         }
-        found.into_iter().cloned().collect()
+        found.into_iter().filter_map(LazyJson::to_datum).collect()
     }
 
-    fn json(&self) -> Option<&Datum> {
-        self.json.get_or_init(|| Datum::parse(self.text.trim()).ok()).as_ref()
+    pub(super) fn is_json(&self) -> bool {
+        self.json().is_some()
+    }
+
+    fn json(&self) -> Option<&LazyJson<'a>> {
+        self.json.get_or_init(|| LazyJson::parse(self.text.trim())).as_ref()
     }
 }
 

@@ -31,30 +31,11 @@ fn compiled<T: std::str::FromStr>(cache: &PatternCache<T>, pattern: &str) -> Opt
 pub(super) fn regex_matches<'t>(pattern: &str, group: Option<usize>, text: &'t str, limit: usize) -> Vec<&'t str> {
     let Some(regex) = REGEXES.with(|cache| compiled(cache, pattern)) else { return Vec::new() };
     let group = group.unwrap_or(usize::from(regex.captures_len() > 1));
-    let prefix = literal_prefix(pattern);
-    let mut found = Vec::new();
-    let mut from = 0;
-    // A search for plain text is many times faster than the regular expression.
-    while found.len() < limit
-        && let Some(skipped) = text.get(from..).and_then(|rest| rest.find(prefix))
-        && let Some(captures) = regex.captures_at(text, from + skipped)
-    {
-        found.push(captures.get(group).map_or("", |group| group.as_str()));
-        let whole = captures.get(0).map_or(from..from, |whole| whole.range());
-        let next_char = text[whole.end..].chars().next().map_or(1, char::len_utf8);
-        from = whole.end + if whole.is_empty() { next_char } else { 0 };
-    }
-    found
+    regex.captures_iter(text).take(limit).map(|found| found.get(group).map_or("", |group| group.as_str())).collect()
 }
 
-/// Text with which every match begins.
-fn literal_prefix(pattern: &str) -> &str {
-    let end = pattern.find(|c| r"\.+*?()[]{}^$".contains(c)).unwrap_or(pattern.len());
-    let mut prefix = pattern[..end].chars();
-    if pattern[end..].starts_with(['*', '?', '{']) || pattern[end..].starts_with("+?") {
-        prefix.next_back();
-    }
-    if pattern.contains('|') { "" } else { prefix.as_str() }
+pub(super) fn is_match(pattern: &str, text: &str) -> bool {
+    REGEXES.with(|cache| compiled(cache, pattern)).is_some_and(|regex| regex.is_match(text))
 }
 
 /// An attribute of each of the first `limit` elements that match and have it. Without an attribute,
@@ -98,12 +79,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn skipping_to_the_prefix_changes_no_match() {
-        let text = "ab id=1, aid=22 b idd=3 é";
-        for pattern in [r"id=\d+", "idd?=", "ab*", "x|b", r"\bid", "d{0,2}=", "", "é", "^a", "a(?i)B", "id+"] {
-            let expected = Vec::from_iter(Regex::new(pattern).unwrap().find_iter(text).map(|found| found.as_str()));
-            assert_eq!(regex_matches(pattern, Some(0), text, usize::MAX), expected, "{pattern}");
-        }
+    fn a_match_gives_its_first_group_unless_another_is_named() {
+        let text = "id=1, city=Köln id=22";
+        assert_eq!(regex_matches(r"id=(\d+)", None, text, usize::MAX), ["1", "22"]);
+        assert_eq!(regex_matches(r"id=(\d+)", Some(0), text, 1), ["id=1"]);
+        assert_eq!(regex_matches(r"city=\w+", None, text, 1), ["city=Köln"]);
+        assert_eq!(regex_matches(r"(?-u)city=\w+", None, text, 1), ["city=K"]);
+        assert!(is_match("(?i)KÖLN|Bonn", text) && !is_match("Bonn", text));
     }
 
     #[test]

@@ -57,7 +57,7 @@ impl<'a> Redactor<'a> {
     pub(super) fn register_other_secrets(&self, page: &ResponseBody<'_>) {
         const SCANNED_CHARS: usize = 8 << 10;
         if self.taken.iter().any(|(name, _)| self.hidden(name) == Some(&Datum::Nil)) {
-            secret::register_fields(&shortened(&page.text, SCANNED_CHARS));
+            secret::register_fields(&shortened(page.text, SCANNED_CHARS));
         }
     }
 

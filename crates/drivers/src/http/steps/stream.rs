@@ -5,7 +5,7 @@ use std::time::Duration;
 use history::Datum;
 
 use super::extract::{self, StepResponse};
-use super::page::ResponseBody;
+use super::page::{BodyText, ResponseBody};
 use super::redact::Redactor;
 use crate::http::events::{EventRules, Events};
 
@@ -49,7 +49,9 @@ pub(super) fn mismatch(
     let check = rules.get("each")?;
     let redacted = step.recorded().get("events")?.get("each")?;
     events.data.iter().zip(1..).find_map(|(data, number): (&String, u64)| {
-        let event = StepResponse { page: ResponseBody::new(data.as_bytes(), None), ..*response };
+        let body = BodyText::decode(data.as_bytes(), None);
+        let StepResponse { status, headers, jar, elapsed, .. } = *response;
+        let event = StepResponse { status, headers, page: ResponseBody::new(&body), jar, elapsed };
         Some(format!("{} (event {number})", event.mismatch(check, redacted, redactor)?))
     })
 }
