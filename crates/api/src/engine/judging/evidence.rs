@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::answers::{Answer, AnswerStyle, ApiResponse};
 use super::model::{Execution, ONCE, Order, SerialModel};
 use super::state::{ApiState, FieldId};
-use super::view::ViewKind;
+use super::view::{View, ViewKind};
 use super::{lists, outgoing};
 use crate::engine::file::template::scalar_fields;
 
@@ -118,18 +118,24 @@ impl StateEvidence {
 
     /// The most telling first. Empty if there is no bug.
     pub fn wrong_fields(&self) -> Vec<FieldId> {
+        let leftovers = self.leftover_views();
         let is_relevant = |field: &FieldId| {
             let counts_attempts = self.trial.has_worker_fault && import::openapi::has_word(&field.field, ATTEMPT_WORDS);
             !counts_attempts
-                && !self.is_leftover(field)
+                && !leftovers.contains(&&field.view)
                 && self.effect.as_ref().is_none_or(|it| it.is_shown_by(field, &self.trial))
         };
         self.serial.relevant_differences(&self.trial.state, &self.orders, &is_relevant)
     }
 
+    /// The views of the trial that differ only by what a failed attempt has left.
+    pub fn leftover_views(&self) -> Vec<&View> {
+        self.trial.state.view_names().filter(|view| self.is_leftover(view)).collect()
+    }
+
     /// A request that has failed and was sent again may leave further new rows. They must not be like
     /// those of a whole request, if a page shows them. A worker's must not be so in any case.
-    pub fn is_leftover(&self, FieldId { view, .. }: &FieldId) -> bool {
+    fn is_leftover(&self, view: &View) -> bool {
         let state = &self.trial.state;
         let was_repeated = self.trial.retry.is_some() || self.trial.has_worker_fault;
         if !was_repeated || !state.is_of_rows() || view.kind != ViewKind::New {

@@ -31,7 +31,8 @@ pub(crate) fn unsteady_fields(evidence: &StateEvidence) -> BTreeSet<String> {
 fn differences(evidence: &StateEvidence, index: usize) -> Vec<FieldId> {
     let StateEvidence { trial, serial, .. } = evidence;
     let mut fields = trial.state.differences(&serial.runs[index].state, &serial.masks);
-    fields.retain(|field| !evidence.is_leftover(field));
+    let leftovers = evidence.leftover_views();
+    fields.retain(|field| !leftovers.contains(&&field.view));
     fields
 }
 

@@ -172,6 +172,10 @@ impl ApiState {
         self.observation.readings.iter().find(|reading| reading.view == *view).map_or(&[], |reading| &reading.found)
     }
 
+    pub fn view_names(&self) -> impl Iterator<Item = &View> {
+        self.views.iter().map(|view| &view.name)
+    }
+
     /// Whether a view has the rows of another state, only more often.
     pub fn has_copies_of(&self, other: &ApiState, view: &View, masks: &BTreeSet<String>) -> bool {
         let distinct_rows = |state: &ApiState| {

@@ -345,16 +345,18 @@ fn key_rank(field: &str, parameter: &str, resource: &str) -> usize {
     let is_end_of_path = whole_field(field) != field;
     let field = whole_field(field);
     let (outer, name) = field.rsplit_once('.').unwrap_or(("", field));
-    let joined = |text: &str| words(text).concat();
-    let usual = KEY_NAMES.iter().position(|key| [key.to_string(), joined(resource) + key].contains(&joined(name)));
+    let [joined_name, joined_outer, joined_parameter, joined_resource] =
+        [name, outer, parameter, resource].map(|text| words(text).concat());
+    let after_resource = joined_name.strip_prefix(&joined_resource);
+    let usual = KEY_NAMES.iter().position(|key| joined_name == *key || after_resource == Some(key));
     // Each level may be an envelope, or another object.
     let depth = field.matches('.').count() * 15 + usize::from(field.starts_with("sent.")) * 15;
-    let depth = if joined(outer) == joined(resource) { 0 } else { depth };
+    let depth = if joined_outer == joined_resource { 0 } else { depth };
     match usual {
         // A field of the response has the right type, and the header only a text.
         _ if field == "location" => 45,
-        _ if joined(name) == joined(parameter) => depth,
-        Some(usual) if joined(outer) == joined(parameter) => 2 + usual,
+        _ if joined_name == joined_parameter => depth,
+        Some(usual) if joined_outer == joined_parameter => 2 + usual,
         _ if field == "unique" => 70,
         Some(usual) => 20 + usual + depth,
         None if is_id(name) || words(name).last() == words(parameter).last() => 40 + depth,
