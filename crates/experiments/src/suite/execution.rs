@@ -1,4 +1,4 @@
-//! One execution of a suite: its folder in `runs/suites`, which is kept up to date after every case.
+//! One execution of a suite: its folder in `runs/suites`, which is kept up to date while it runs.
 
 use std::fs::File;
 use std::io;

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use runner::Stop;
 use testbed::child::StopReason;
@@ -13,6 +13,9 @@ use crate::suite::job::Job;
 use crate::suite::record::{self, CaseRecord, CaseStatus};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// Saving takes time in proportion to the number of cases. So does the pause between two saves, or
+/// a large suite would spend most of its time on them.
+const SAVE_PAUSE_PER_CASE: Duration = Duration::from_micros(250);
 
 /// How jobs are run.
 #[derive(Clone, Debug)]
@@ -55,7 +58,7 @@ pub(crate) trait Supervisor {
     /// The reason to skip a pending job; `None` to start it.
     fn skip_reason(&self, records: &[CaseRecord], index: usize) -> Option<String>;
 
-    /// Called whenever a record has changed.
+    /// Called soon after a record has changed.
     fn save(&mut self, _records: &[CaseRecord]) -> io::Result<()> {
         Ok(())
     }
@@ -85,14 +88,24 @@ impl Pool {
         report: &mut dyn FnMut(Progress<'_>),
     ) -> Result<(), SuiteError> {
         let mut running: Vec<(usize, Attempt)> = Vec::new();
+        let mut next_save = Instant::now();
+        let mut is_unsaved = false;
+        let mut has_saved_failure = false;
         loop {
             let any_finished = batch.collect(&mut running, report)?;
             if self.stop.is_set() {
                 running.iter_mut().for_each(|(_, attempt)| attempt.stop(StopReason::Interrupted));
             }
             let started = !self.stop.is_set() && self.start_next(&mut batch, &mut running, supervisor)?;
-            if any_finished || started {
+            is_unsaved |= any_finished || started;
+            // A kill must not turn a suite that has failed into one that can pass.
+            let has_failure = batch.records.iter().any(|record| record.status.is_bad());
+            let is_urgent = running.is_empty() || has_failure != has_saved_failure;
+            if is_unsaved && (is_urgent || Instant::now() >= next_save) {
                 supervisor.save(batch.records)?;
+                next_save = Instant::now() + SAVE_PAUSE_PER_CASE * batch.jobs.len() as u32;
+                is_unsaved = false;
+                has_saved_failure = has_failure;
             }
             if running.is_empty() {
                 return if self.stop.is_set() { Err(SuiteError::Interrupted) } else { Ok(()) };
