@@ -2,16 +2,21 @@
 
 /// The words of `petId`, `pet_id` or `Pet-ID`, in lower case.
 pub fn words(name: &str) -> Vec<String> {
-    let mut spaced = String::new();
+    let mut words = Vec::new();
+    let mut start = None;
     let mut follows_lowercase = false;
-    for character in name.chars() {
-        if follows_lowercase && character.is_uppercase() {
-            spaced.push(' ');
+    for (at, character) in name.char_indices() {
+        let is_in_word = character.is_alphanumeric();
+        if !is_in_word || (follows_lowercase && character.is_uppercase()) {
+            words.extend(start.take().map(|start| name[start..at].to_lowercase()));
         }
-        spaced.push(if character.is_alphanumeric() { character } else { ' ' });
+        if is_in_word {
+            start.get_or_insert(at);
+        }
         follows_lowercase = character.is_lowercase();
     }
-    spaced.split_whitespace().map(str::to_lowercase).collect()
+    words.extend(start.map(|start| name[start..].to_lowercase()));
+    words
 }
 
 pub(crate) fn is_same(one: &str, other: &str) -> bool {
