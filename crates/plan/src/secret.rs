@@ -150,6 +150,10 @@ fn spellings(value: &str) -> Vec<SecretKey> {
 
 /// The parts of a secret that a program may use by themselves.
 fn items(value: &str) -> Vec<String> {
+    // A data file may have a million passwords, which seldom have parts.
+    if value.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
+        return Vec::new();
+    }
     if value.trim_start().starts_with(['[', '{'])
         && let Ok(json) = serde_json::from_str(value)
     {

@@ -76,6 +76,10 @@ impl SecretIndex {
     }
 
     pub(super) fn append(&mut self, other: SecretIndex) {
+        if self.replacements.is_empty() {
+            *self = other;
+            return;
+        }
         other.replacements.into_iter().for_each(|(key, replacement)| self.insert(key, replacement));
     }
 

@@ -2,6 +2,7 @@
 //! users.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
 
 use base::{Seed, mix};
 use history::Datum;
@@ -24,8 +25,8 @@ pub(super) struct DataFile {
     /// Its column names, or `None` if the file is unreadable or the run is over.
     pub columns: Option<Vec<String>>,
     pub rows: Vec<Vec<Datum>>,
-    /// Where each row is in the file: `line 3`.
-    pub origins: Vec<String>,
+    /// Where each row is in the file.
+    pub origins: Vec<RowOrigin>,
     /// For each column that a JSON object lacks, the first such row.
     gaps: BTreeMap<String, usize>,
     /// Whether the file itself says which values are strings.
@@ -35,6 +36,23 @@ pub(super) struct DataFile {
     /// Whether several users may have one row at the same time.
     pub share: bool,
     order: RowOrder,
+}
+
+/// Where a row is in its file.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum RowOrigin {
+    Line(usize),
+    /// The position in a JSON list.
+    Item(usize),
+}
+
+impl fmt::Display for RowOrigin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            RowOrigin::Line(number) => write!(f, "line {number}"),
+            RowOrigin::Item(number) => write!(f, "row {number}"),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -94,12 +112,11 @@ impl DataFile {
     pub(super) fn check_column(&self, table: &Table<'_>, key: &str, column: &str, style: PlaceholderStyle) {
         let Some(position) = self.columns.iter().flatten().position(|known| known == column) else { return };
         let location = |row: usize| format!("`{}`, {}", self.file, self.origins[row]);
-        let find_row =
-            |predicate: &dyn Fn(&str) -> bool| self.rows.iter().position(|row| predicate(&plain_text(&row[position])));
+        let is_empty = |row: &Vec<Datum>| row[position].is_nil() || row[position].text() == Some("");
         if let Some(row) = self.gaps.get(column) {
             let help = format!("add it, or write `\"{column}\": null` if there is no value");
             table.error(key, format!("{} has no `{column}`", location(*row)), help);
-        } else if let Some(row) = find_row(&str::is_empty) {
+        } else if let Some(row) = self.rows.iter().position(is_empty) {
             let message = format!("{}: `{column}` is empty", location(row));
             match style {
                 PlaceholderStyle::Segment => {
@@ -164,7 +181,7 @@ impl CsvLayout {
             let too_few = || format!("line {line}: {has} cells for {names} `columns`; set `separator`?");
             let cells = cells.get(..names).ok_or_else(too_few)?;
             data.rows.push(cells.iter().map(|cell| cell_value(cell)).collect());
-            data.origins.push(format!("line {line}"));
+            data.origins.push(RowOrigin::Line(line));
         }
         if data.rows.is_empty() { Err("it holds no rows".to_string()) } else { Ok(data) }
     }
@@ -201,7 +218,7 @@ fn parse_csv(text: &str, used: &[&str]) -> Result<(DataFile, Vec<String>), Strin
         }
         cells.resize(columns.len(), String::new());
         data.rows.push(cells.iter().map(|cell| cell_value(cell)).collect());
-        data.origins.push(format!("line {line}"));
+        data.origins.push(RowOrigin::Line(line));
     }
     Ok((DataFile { columns: Some(columns), ..data }, sheet.skipped))
 }
@@ -209,11 +226,11 @@ fn parse_csv(text: &str, used: &[&str]) -> Result<(DataFile, Vec<String>), Strin
 fn parse_json(text: &str) -> Result<DataFile, String> {
     let mut objects = Vec::new();
     if let Ok(Datum::List(items)) = Datum::parse(text.trim()) {
-        objects.extend(items.iter().zip(1..).map(|(item, row)| (format!("row {row}"), item.clone())));
+        objects.extend(items.iter().zip(1..).map(|(item, row)| (RowOrigin::Item(row), item.clone())));
     } else {
         for (line, number) in text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty()) {
             let object = Datum::parse(line.trim()).map_err(|error| format!("line {number}: {}", error.message))?;
-            objects.push((format!("line {number}"), object));
+            objects.push((RowOrigin::Line(number), object));
         }
     }
     let mut columns: Vec<String> = Vec::new();
@@ -323,7 +340,7 @@ mod tests {
         let data = layout.read("a::b\r\n\"x:: y::z\r\n\r\n007\r1::2").expect("rows");
         let rows = Datum::list(data.rows.into_iter().map(Datum::list));
         assert_eq!(rows.to_string(), r#"[["\"x"," y"],["007",""],[1,2]]"#);
-        assert_eq!(data.origins, ["line 2", "line 4", "line 5"]);
+        assert_eq!(data.origins, [2, 4, 5].map(RowOrigin::Line));
     }
 
     #[test]
