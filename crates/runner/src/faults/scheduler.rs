@@ -604,7 +604,10 @@ impl FaultScheduler {
                 None => done.push(id),
             }
         }
-        self.transitions.retain(|transition| !done.contains(&transition.injection.id));
+        // This runs at every poll, and a long run has thousands of transitions.
+        if !done.is_empty() {
+            self.transitions.retain(|transition| !done.contains(&transition.injection.id));
+        }
         done.into_iter().try_for_each(|id| self.end_fault(id, cluster, journal))
     }
 

@@ -31,8 +31,9 @@ pub(crate) fn error_excerpt(error: &str) -> String {
 pub(crate) fn lines(file: &Path) -> io::Result<impl Iterator<Item = String> + use<>> {
     const MAX_LINE_BYTES: u64 = 16 << 20;
     let mut reader = BufReader::new(File::open(file)?);
+    let mut line = Vec::new();
     Ok(std::iter::from_fn(move || {
-        let mut line = Vec::new();
+        line.clear();
         let length = reader.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut line).ok()?;
         (length > 0).then(|| String::from_utf8_lossy(&line).trim_end_matches(['\r', '\n']).to_string())
     }))
