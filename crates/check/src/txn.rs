@@ -1,7 +1,7 @@
 //! Checks transactions against every isolation level at once, like Elle, and explains violations.
 //!
 //! - [`check_transactions`] returns a [`TxnReport`]. [`LEVELS`] lists the levels, and [`Class`] the
-//!   anomalies that they forbid.
+//!   anomalies that they forbid. [`check_level`] spends long searches on one level only.
 //! - `schedule`: the linear-time fast path; a serial order that explains every read proves all
 //!   levels.
 //! - `append`, [`register`]: infer dependencies (`facts`) from lists and from registers.
@@ -204,6 +204,17 @@ pub fn check_transactions(transactions: &Transactions) -> TxnReport {
 
 /// Like [`check_transactions`], with options. Levels that the limit leaves undecided are `unknown`.
 pub fn check_transactions_with(transactions: &Transactions, options: &Options) -> TxnReport {
+    check(transactions, None, options)
+}
+
+/// Like [`check_transactions_with`], but long searches end as soon as `level` is decided. Other
+/// levels that would need one are `unknown`.
+pub fn check_level(transactions: &Transactions, level: &Level, options: &Options) -> TxnReport {
+    check(transactions, Some(level), options)
+}
+
+/// Checks all levels. If one is `requested`, the others get only short searches.
+pub(crate) fn check(transactions: &Transactions, requested: Option<&Level>, options: &Options) -> TxnReport {
     if let Some(order) = schedule::schedule(transactions) {
         let mut result = report(transactions, Facts::default(), OpenClasses::default(), Some(order));
         if options.recheck {
@@ -211,19 +222,19 @@ pub fn check_transactions_with(transactions: &Transactions, options: &Options) -
         }
         return result;
     }
-    let (mut result, inputs) = search(transactions, options);
+    let (mut result, inputs) = search(transactions, requested, options);
     if options.recheck {
         result.replay(transactions);
     }
     if (options.recheck || options.certificate) && result.order.is_none() {
         result.prove(transactions, &inputs);
     }
-    rollbacks::recheck_read_uncommitted(transactions, &inputs.committed, &mut result, options);
+    rollbacks::recheck_read_uncommitted(transactions, &inputs.committed, &mut result, requested, options);
     result
 }
 
 /// The slow path, for histories without a serial schedule.
-fn search(transactions: &Transactions, options: &Options) -> (TxnReport, ProofInputs) {
+fn search(transactions: &Transactions, requested: Option<&Level>, options: &Options) -> (TxnReport, ProofInputs) {
     let lists = is_list_append(transactions);
     let (mut facts, mut reads) = if lists {
         (append::facts(transactions), None)
@@ -232,7 +243,7 @@ fn search(transactions: &Transactions, options: &Options) -> (TxnReport, ProofIn
         (facts, Some(reads))
     };
     if let Some(unknown) = facts.ambiguous.take() {
-        let (mut found, inputs) = search(&repeats::without_repeats(transactions), options);
+        let (mut found, inputs) = search(&repeats::without_repeats(transactions), requested, options);
         let open = found.levels.iter_mut().filter(|(_, verdict)| *verdict != Verdict::Invalid);
         open.for_each(|(_, verdict)| *verdict = unknown.clone());
         return (TxnReport { order: None, ..found }, inputs);
@@ -277,7 +288,14 @@ fn search(transactions: &Transactions, options: &Options) -> (TxnReport, ProofIn
             Some(reads) if !lists => solve::Data::from_registers(&facts, reads),
             _ => solve::Data::new(transactions, &facts),
         };
-        order = solve_version_order(transactions, &mut facts, &data, &mut undecided, &mut commit_orders, options);
+        let solved = solve_version_order(transactions, &facts, &data, &undecided, requested, options);
+        for (form, variant, anomaly) in solved.broken {
+            facts.counts.insert((form.class(), variant), 1);
+            facts.direct.push(anomaly);
+        }
+        undecided.extend(solved.unknown);
+        commit_orders.splice(0..0, solved.commits);
+        order = solved.order;
     }
     let edges = std::mem::take(&mut facts.edges);
     let inputs = ProofInputs { committed: facts.live.clone(), edges, has_version_order: !open, commit_orders };
@@ -331,26 +349,28 @@ fn verify_anomalies(transactions: &Transactions, facts: &mut Facts) {
     }
 }
 
-/// Searches for a version order for the levels that need one. Returns a real-time order if found.
+/// Searches for a version order for the levels that need one.
 fn solve_version_order(
     transactions: &Transactions,
-    facts: &mut Facts,
+    facts: &Facts,
     data: &solve::Data,
-    undecided: &mut Vec<(Class, Variant, String)>,
-    commit_orders: &mut Vec<Commits>,
+    undecided: &[(Class, Variant, String)],
+    requested: Option<&Level>,
     options: &Options,
-) -> Option<Vec<u32>> {
+) -> solve::SolveResults {
     let is_violated = |level: &Level| facts.counts.keys().any(|(class, variant)| level.forbids(*class, *variant));
     let levels: Vec<&'static Level> = LEVELS.iter().filter(|level| !is_violated(level)).collect();
-    let effort = solve::Effort { steps: options.budget as u64 * STEPS_PER_BUDGET_UNIT, limit: options.limit.clone() };
-    let decided = solve::decide(transactions, data, &levels, &effort);
-    for (form, variant, anomaly) in decided.broken {
-        facts.counts.insert((form.class(), variant), 1);
-        facts.direct.push(anomaly);
-    }
-    undecided.extend(decided.unknown);
-    commit_orders.splice(0..0, decided.commits);
-    decided.order
+    let steps = options.budget as u64 * STEPS_PER_BUDGET_UNIT;
+    let effort = solve::Effort { steps, max_transactions: None, limit: options.limit.clone() };
+    let Some(requested) = requested else { return solve::decide(transactions, data, &levels, &effort) };
+    let is_decided = |solved: &solve::SolveResults| {
+        let broken = solved.broken.iter().map(|(form, variant, _)| (form.class(), *variant));
+        let present: Vec<(Class, Variant)> = facts.counts.keys().copied().chain(broken).collect();
+        let undecided = OpenClasses { classes: [undecided, &solved.unknown].concat(), open: true };
+        let verdicts = verdicts(transactions, &present, None, &undecided);
+        verdicts.iter().any(|(level, verdict)| *level == requested && !matches!(verdict, Verdict::Unknown { .. }))
+    };
+    solve::decide_requested(transactions, data, &levels, &effort, requested, is_decided)
 }
 
 /// Solver steps per unit of [`Options::budget`]; the default takes seconds rather than minutes.
@@ -447,11 +467,27 @@ fn report(transactions: &Transactions, facts: Facts, undecided: OpenClasses, ord
     let mut anomalies = facts.direct;
     sort_by_key(&mut anomalies, |anomaly| (anomaly.class as u8, anomaly.variant as u8));
     let present: Vec<(Class, Variant)> = facts.counts.keys().copied().collect();
+    let levels = verdicts(transactions, &present, facts.ambiguous.as_ref(), &undecided);
+    let name =
+        |(class, variant)| TxnAnomaly { class, variant, story: vec![], transactions: vec![], cycle: vec![] }.name();
+    let counts = facts.counts.iter().map(|(kind, count)| (name(*kind), *count)).collect();
+    let order = order.filter(|_| present.is_empty());
+    TxnReport { levels, anomalies, counts, transactions: transactions.len(), order, commits: Vec::new() }
+}
+
+/// The verdict of each level. `ambiguous` is the verdict of all levels that are not violated, if
+/// the history cannot prove any.
+fn verdicts(
+    transactions: &Transactions,
+    present: &[(Class, Variant)],
+    ambiguous: Option<&Verdict>,
+    undecided: &OpenClasses,
+) -> Vec<(&'static Level, Verdict)> {
     let decide = |level: &'static Level| {
         if present.iter().any(|(class, variant)| level.forbids(*class, *variant)) {
             return Verdict::Invalid;
         }
-        if let Some(unknown) = &facts.ambiguous {
+        if let Some(unknown) = ambiguous {
             return unknown.clone();
         }
         match undecided.classes.iter().find(|(class, variant, _)| level.forbids(*class, *variant)) {
@@ -464,11 +500,7 @@ fn report(transactions: &Transactions, facts: Facts, undecided: OpenClasses, ord
         undecided::downgrade_unchecked(&mut levels);
     }
     undecided::downgrade_unrecorded(transactions, &mut levels);
-    let name =
-        |(class, variant)| TxnAnomaly { class, variant, story: vec![], transactions: vec![], cycle: vec![] }.name();
-    let counts = facts.counts.iter().map(|(kind, count)| (name(*kind), *count)).collect();
-    let order = order.filter(|_| present.is_empty());
-    TxnReport { levels, anomalies, counts, transactions: transactions.len(), order, commits: Vec::new() }
+    levels
 }
 
 /// Whether any transaction works on lists, rather than registers.

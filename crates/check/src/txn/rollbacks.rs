@@ -9,7 +9,7 @@ use history::txn::Transactions;
 use history::verdicts::sort::sort_by_key;
 use history::verdicts::{Class, LEVELS, Level, Options, Rule, Variant, Verdict};
 
-use super::{TxnReport, check_transactions_with};
+use super::{TxnReport, check};
 
 /// Whether a level is read uncommitted, with or without sessions or real time.
 pub(crate) fn allows_dirty_reads(level: &Level) -> bool {
@@ -22,6 +22,7 @@ pub(crate) fn recheck_read_uncommitted(
     transactions: &Transactions,
     live: &[bool],
     report: &mut TxnReport,
+    requested: Option<&Level>,
     options: &Options,
 ) {
     let is_in_doubt = |(level, verdict): &(&Level, Verdict)| *verdict == Verdict::Invalid && allows_dirty_reads(level);
@@ -32,7 +33,7 @@ pub(crate) fn recheck_read_uncommitted(
     let mut rolled_back = transactions.clone();
     let unknown = rolled_back.outcome.iter_mut().filter(|outcome| **outcome == Outcome::Info);
     unknown.for_each(|outcome| *outcome = Outcome::Fail);
-    let mut rechecked = check_transactions_with(&rolled_back, options);
+    let mut rechecked = check(&rolled_back, requested, options);
     for (entry, corrected) in report.levels.iter_mut().zip(rechecked.levels).filter(|(entry, _)| is_in_doubt(entry)) {
         *entry = corrected;
     }

@@ -40,6 +40,9 @@ use problem::Problem;
 use saturate::{Graph, Saturation};
 use search::SearchOutcome;
 
+/// Every form, strongest first.
+const FORMS: [Form; 4] = [Form::Serial, Form::Snapshot, Form::Prefix, Form::Parallel];
+
 /// Whether the transactions have an order of one form and variant.
 #[derive(Clone, Debug)]
 pub enum Solution {
@@ -57,8 +60,18 @@ pub enum Solution {
 pub struct Effort {
     /// Steps of one search: edges and literals visited, some nanoseconds each.
     pub steps: u64,
+    /// The maximum number of transactions that are solved together, if there is one.
+    pub max_transactions: Option<usize>,
     /// Cancels the search.
     pub limit: Limit,
+}
+
+impl Effort {
+    /// The budget for a level that was not requested. Its cost is linear in the history, and it
+    /// decides most small histories and local anomalies.
+    fn short(&self) -> Effort {
+        Effort { steps: self.steps.min(1 << 22), max_transactions: Some(1000), limit: self.limit.clone() }
+    }
 }
 
 /// The results for all requested forms and variants.
@@ -71,44 +84,89 @@ pub struct SolveResults {
     pub unknown: Vec<(Class, Variant, String)>,
     /// An order of transactions that respects real time, if one was requested and exists.
     pub order: Option<Vec<u32>>,
-    /// The orders of the goals that have one, strongest first.
+    /// The orders of the goals that have one.
     pub commits: Vec<Commits>,
+    /// The goals that have an order.
+    valid: Vec<(Form, Variant)>,
 }
 
 /// Decides the forms that `levels` need, strongest first: an order settles weaker ones too.
 pub fn decide(transactions: &Transactions, data: &Data, levels: &[&'static Level], effort: &Effort) -> SolveResults {
     let mut decided = SolveResults::default();
-    let mut valid: Vec<(Form, Variant)> = Vec::new();
-    for (form, variant) in goals(transactions, levels) {
+    for goal in goals(transactions, levels) {
+        decided.attempt(transactions, data, goal, effort);
+    }
+    decided
+}
+
+/// Like [`decide`], but begins with a short search for each goal. The full `effort` is spent only
+/// until `is_decided` says that the `requested` level has a verdict.
+pub(super) fn decide_requested(
+    transactions: &Transactions,
+    data: &Data,
+    levels: &[&'static Level],
+    effort: &Effort,
+    requested: &Level,
+    is_decided: impl Fn(&SolveResults) -> bool,
+) -> SolveResults {
+    let mut decided = decide(transactions, data, levels, &effort.short());
+    if effort.limit.exceeded().is_none() {
+        for (.., reason) in &mut decided.unknown {
+            *reason = format!("only a short search was made, because the requested level is {}", requested.name);
+        }
+    }
+    // The goals of other levels count too, because their orders can prove the requested level. Those
+    // without session order or real time cost the most, so they come last.
+    let mut goals = goals(transactions, levels);
+    goals.sort_by_key(|(form, variant)| *variant == Variant::Plain && !requested.forbids(form.class(), *variant));
+    for goal in goals {
+        if is_decided(&decided) {
+            break;
+        }
+        decided.attempt(transactions, data, goal, effort);
+    }
+    decided
+}
+
+impl SolveResults {
+    /// Solves a goal, unless its result follows from the results so far.
+    fn attempt(&mut self, transactions: &Transactions, data: &Data, (form, variant): (Form, Variant), effort: &Effort) {
+        self.unknown.retain(|(class, v, _)| (*class, *v) != (form.class(), variant));
         let implies = |(f, v): &(Form, Variant)| f.contains(form) && *v >= variant;
-        let refuted = |(f, v, _): &(Form, Variant, TxnAnomaly)| form.contains(*f) && variant >= *v;
-        if valid.iter().any(implies) || decided.broken.iter().any(refuted) {
-            continue;
+        let refutes = |(f, v, _): &(Form, Variant, TxnAnomaly)| form.contains(*f) && variant >= *v;
+        if self.valid.iter().any(implies) || self.broken.iter().any(refutes) {
+            return;
         }
         match solve(transactions, data, form, variant, effort) {
-            Solution::Order(order) => {
-                if form == Form::Serial && (variant == Variant::Realtime || !transactions.timed) {
-                    decided.order = Some(order.clone());
-                }
-                valid.push((form, variant));
-                decided.commits.push(Commits { rule: form.rule(), keep: variant, order });
-            }
+            Solution::Order(order) => self.add_order(transactions, (form, variant), order),
             Solution::None(core) => match shrink(transactions, data, form, variant, &core, effort) {
                 Some(core) => {
                     let core_data = data.without(&|t| core.binary_search(&t).is_err());
                     let (form, variant) = weakest_refuted(transactions, &core_data, (form, variant), effort);
                     let anomaly = explain::explain_no_order(transactions, &core_data, form, variant, effort);
-                    decided.broken.push((form, variant, anomaly));
+                    self.broken.push((form, variant, anomaly));
                 }
                 None => {
-                    let reason = "a contradiction was found, but its transactions alone do not show it";
-                    decided.unknown.push((form.class(), variant, reason.to_string()));
+                    let unconfirmed = "a contradiction was found, but its transactions alone do not show it";
+                    let reason = effort.limit.exceeded().unwrap_or(unconfirmed);
+                    self.unknown.push((form.class(), variant, reason.to_string()));
                 }
             },
-            Solution::Unknown(reason) => decided.unknown.push((form.class(), variant, reason)),
+            Solution::Unknown(reason) => self.unknown.push((form.class(), variant, reason)),
         }
     }
-    decided
+
+    /// Records the order of a goal. It also proves the weaker goals that are still undecided.
+    fn add_order(&mut self, transactions: &Transactions, (form, variant): (Form, Variant), order: Vec<u32>) {
+        if form == Form::Serial && (variant == Variant::Realtime || !transactions.timed) {
+            self.order = Some(order.clone());
+        }
+        for weaker in FORMS.into_iter().filter(|other| form.contains(*other)) {
+            self.unknown.retain(|(class, v, _)| *class != weaker.class() || *v > variant);
+        }
+        self.valid.push((form, variant));
+        self.commits.push(Commits { rule: form.rule(), keep: variant, order });
+    }
 }
 
 /// The weakest form and variant, up to `refuted`, in which `data` has no order. It names the
@@ -132,7 +190,7 @@ fn weakest_refuted(
 /// times, session order stands for real time.
 fn goals(transactions: &Transactions, levels: &[&'static Level]) -> Vec<(Form, Variant)> {
     let mut goals = Vec::new();
-    for form in [Form::Serial, Form::Snapshot, Form::Prefix, Form::Parallel] {
+    for form in FORMS {
         for variant in Variant::ALL.into_iter().rev() {
             let is_strongest = |level: &&&'static Level| {
                 level.forbids(form.class(), variant)
@@ -161,6 +219,9 @@ pub fn solve(transactions: &Transactions, data: &Data, form: Form, variant: Vari
         Some(Solution::Order(order)) if is_valid(&order) => return Solution::Order(order),
         Some(Solution::Order(_)) | None => {}
         Some(other) => return other,
+    }
+    if let Some(max) = effort.max_transactions.filter(|max| data.members.len() > *max) {
+        return Solution::Unknown(format!("more than {max} transactions would have to be solved together"));
     }
     let order = match search(transactions, data, form, variant, effort) {
         Solution::Order(order) => order,

@@ -12,13 +12,13 @@ use crate::search::minimal;
 use history::txn::Transactions;
 use history::verdicts::sort::sort_by_key;
 use history::verdicts::{
-    AnomalyFacts, AnomalyLocation, AnomalyType, Edge, EdgeKind, Options, TransactionFacts, TxnAnomaly,
+    AnomalyFacts, AnomalyLocation, AnomalyType, Edge, EdgeKind, LEVELS, Options, TransactionFacts, TxnAnomaly,
 };
 
 use super::explain::show_transaction;
 use super::part::SubHistory;
 use super::support::Support;
-use super::{check_transactions_with, is_list_append, picture};
+use super::{check, is_list_append, picture};
 
 /// The micro-operations checked for all witnesses of a report: a second's work at most.
 const MAX_SHRINK_WORK: usize = 1_000_000;
@@ -125,7 +125,8 @@ impl<'a> Witnesses<'a> {
     /// Finds the same anomaly in a part, with the part's numbering.
     fn reproduce(&self, part: &SubHistory, target: &TxnAnomaly) -> Option<TxnAnomaly> {
         let options = Options { budget: BUDGET, ..Options::default() };
-        let report = check_transactions_with(&part.history, &options);
+        let weakest_violated = LEVELS.iter().find(|level| level.forbids(target.class, target.variant));
+        let report = check(&part.history, weakest_violated, &options);
         let same = |local: &TxnAnomaly| local.class == target.class && local.variant == target.variant;
         report.anomalies.into_iter().find(same)
     }

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use crate::report::Report;
 use crate::report::initial::suggest_initial_of_transactions;
-use crate::txn::check_transactions_with;
+use crate::txn::check;
 use history::event::Events;
 use history::txn::{Transactions, from_events};
-use history::verdicts::{Verdict, level};
+use history::verdicts::{Level, Verdict, level};
 
 use super::{CheckError, CheckRequest, INITIAL_SETTING, Workload, observed, unread};
 
@@ -36,7 +36,7 @@ fn decide(events: &Events, level: &str, request: &CheckRequest, lists: bool) -> 
     if let Some(initial) = request.initial() {
         (transactions, left_out) = transactions.with_initial_value(initial);
     }
-    let mut report = check_transactions_with(&transactions, &request.options).report_for(&transactions, level);
+    let mut report = check(&transactions, Level::find(level), &request.options).report_for(&transactions, level);
     if request.initial().is_none() {
         suggest_initial_of_transactions(&mut report, &transactions);
     }

@@ -35,16 +35,17 @@ pub fn repair(
     if !data.edges.is_empty() {
         return None;
     }
-    let effort = Effort { steps: effort.steps.min(MAX_STEPS), limit: effort.limit.clone() };
+    let effort = Effort { steps: effort.steps.min(MAX_STEPS), ..effort.clone() };
+    let max_window = effort.max_transactions.map_or(MAX_WINDOW, |max| max.min(MAX_WINDOW));
     let mut windows = Windows::new(transactions, data, (form, variant), effort);
     let mut pending = windows.conflicts();
     while !pending.is_empty() {
         merge(&mut pending);
         // Narrow windows first: they are faster and give smaller witnesses.
         sort_by_key(&mut pending, |(begin, end)| end - begin);
-        let too_wide = pending.last().is_some_and(|(begin, end)| end - begin > MAX_WINDOW);
+        let too_wide = pending.last().is_some_and(|(begin, end)| end - begin > max_window);
         let mut cores = Vec::new();
-        let mut max_width = MAX_WINDOW;
+        let mut max_width = max_window;
         let mut widened = Vec::new();
         for (begin, end) in pending {
             let width = end - begin;
