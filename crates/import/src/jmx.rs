@@ -158,6 +158,8 @@ struct Translator<'a> {
     /// The variables that have a value at this point of the walk.
     variables: Variables,
     plan_names: BTreeMap<String, String>,
+    /// The values of `plan_names`.
+    used_names: BTreeSet<String>,
     /// The values for which the plan has `{env.NAME}`, by that placeholder.
     hidden_values: BTreeMap<String, String>,
     /// The data files in scope whose columns are not known. Any variable may be one.
@@ -205,6 +207,7 @@ pub(crate) fn read(text: &str, options: &ImportOptions, first_line: FirstLine<'_
         all_users: 1,
         variables: Variables::new(),
         plan_names: BTreeMap::new(),
+        used_names: BTreeSet::new(),
         hidden_values: BTreeMap::new(),
         unread_data: Vec::new(),
         first_cells: BTreeMap::new(),

@@ -21,6 +21,7 @@ pub mod html;
 mod jmx;
 mod notes;
 pub mod openapi;
+mod pattern;
 pub mod recorder;
 mod request;
 #[cfg(test)]

@@ -7,6 +7,7 @@ use regex::{Captures, Regex};
 use super::words::{UNFILLED_GAP, Word};
 use crate::credentials::Credentials;
 use crate::notes::Notes;
+use crate::pattern::pattern;
 use crate::request::fixed_text;
 
 /// Each URL becomes a step, and a plan with more is no use.
@@ -114,7 +115,7 @@ fn choices(glob: &Captures<'_>) -> Vec<String> {
 
 /// In `${BASE}items`, the variable is the endpoint with its last slash.
 pub(super) fn with_slash_after_base(url: &str) -> String {
-    Regex::new(r"^(\{env\.\w+\})(\w)").expect("a valid pattern").replace(url, "$1/$2").into_owned()
+    pattern!(r"^(\{env\.\w+\})(\w)").replace(url, "$1/$2").into_owned()
 }
 
 /// Resolves `.` and `..` in the path (RFC 3986 §5.2.4).

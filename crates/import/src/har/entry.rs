@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use base64::Engine;
-use regex::Regex;
 use serde_json::Value as Json;
 
 use super::multipart;
 use crate::notes::{ImportError, LineIndex};
+use crate::pattern::pattern;
 use crate::request::{Body, FORM_TYPE, HttpRequest, Pairs, Part, decode, encode, literal, split_url};
 
 #[derive(Clone, Debug, Default)]
@@ -108,7 +108,7 @@ pub(super) fn entries(text: &str, attachment: ReadAttachment<'_>) -> Result<Vec<
     entries.iter_mut().for_each(|entry| embed_attachments(entry, attachment));
     // Inside a string the quotes would be escaped, so these are keys.
     let index = LineIndex::new(text);
-    let start = Regex::new(r"^\s*:\s*\{").expect("a valid pattern");
+    let start = pattern!(r"^\s*:\s*\{");
     let keys = text.match_indices("\"request\"").filter(|(at, key)| start.is_match(&text[at + key.len()..]));
     let lines = keys.map(|(at, _)| index.line(at)).chain(std::iter::repeat(1));
     let counts_entries = counts_entries(text);

@@ -1,10 +1,9 @@
 //! The values in a response's headers that a later request may send: cookies, the ids in
 //! `Location`, and the values of other headers.
 
-use regex::Regex;
-
 use super::entry::Entry;
 use super::takes::Source;
+use crate::pattern::pattern;
 use crate::request::{decode, split_url};
 use crate::toml::{Settings, Value};
 use crate::values::is_token;
@@ -54,7 +53,7 @@ pub(super) fn values(chain: &[Entry], step: usize) -> Vec<(String, Source)> {
 
 /// The target of the next page, as `Link` names it.
 fn next_page(entry: &Entry) -> Option<String> {
-    let link = entry.header_values("link").find_map(|line| Regex::new(NEXT_PAGE).ok()?.captures(line))?;
+    let link = entry.header_values("link").find_map(|line| pattern!(NEXT_PAGE).captures(line))?;
     Some(split_url(&entry.resolve(&link[1])?)?.1)
 }
 

@@ -85,10 +85,20 @@ fn places(request: &HttpRequest) -> Vec<(String, String)> {
 fn tokens(text: &str) -> Vec<String> {
     let text = shortened(text);
     let text = decode(&decode(&text.replace("\\u00", "%").replace("\\n", " ")));
-    let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !matches!(c, '-' | '_'));
-    let whole = words.clone().filter(|word| word.len() >= 16 && is_token(word) && !is_route(word));
-    let tokens = words.flat_map(|word| word.split(['-', '_'])).filter(|part| is_code(part)).chain(whole);
-    tokens.map(|token| token[token.len().saturating_sub(COMPARED_BYTES)..].into()).collect()
+    let words = text.as_bytes().split(|byte| !byte.is_ascii_alphanumeric() && !matches!(byte, b'-' | b'_'));
+    let mut tokens = Vec::new();
+    for word in words.filter(|word| may_have_token(word)).flat_map(std::str::from_utf8) {
+        tokens.extend(word.split(['-', '_']).filter(|part| is_code(part)));
+        if word.len() >= 16 && is_token(word) && !is_route(word) {
+            tokens.push(word);
+        }
+    }
+    tokens.into_iter().map(|token| token[token.len().saturating_sub(COMPARED_BYTES)..].into()).collect()
+}
+
+/// Rules out most words of a page at little cost: one without a digit needs ten letters to look random.
+fn may_have_token(word: &[u8]) -> bool {
+    word.len() >= 10 || (word.len() >= 5 && word.iter().any(u8::is_ascii_digit))
 }
 
 /// The text with only the end of each file in it. The state of a page looks like a file, and is a token.

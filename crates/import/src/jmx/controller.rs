@@ -1,11 +1,10 @@
 //! Translates logic controllers into groups of steps.
 
-use regex::Regex;
-
 use super::Translator;
 use super::element::Element;
 use super::functions::{arithmetic, plan_call};
 use crate::draft::Step;
+use crate::pattern::pattern;
 use crate::request::fixed_text;
 use crate::toml::{Settings, Value};
 
@@ -164,25 +163,24 @@ impl<'a> Translator<'a> {
     /// Comparisons of two values, joined by `&&`. Anything else is a script. A text that is not
     /// evaluated as a script is tested with `as_text`.
     fn conditions(&mut self, element: Element<'a>, key: &str, as_text: &str) -> Option<Settings> {
-        let pattern = |text: &str| Regex::new(text).expect("a valid pattern");
         let text = element.text(&format!("{}.condition", element.kind())).trim();
         let line = element.line();
-        let call = pattern(r"(?s)^\$\{__(?:jexl[23]?|groovy|javaScript)\((.*?),?\)\}$").captures(text);
+        let call = pattern!(r"(?s)^\$\{__(?:jexl[23]?|groovy|javaScript)\((.*?),?\)\}$").captures(text);
         let script = match call.and_then(|found| found.get(1)) {
             Some(script) => script.as_str(),
             None if key == "if" && !element.flag("IfController.useExpression") => text,
             None => {
                 let value =
-                    pattern(r"^(\$\{[^{}]+\}|true|false)$").is_match(text).then(|| self.operand(text, line))??;
+                    pattern!(r"^(\$\{[^{}]+\}|true|false)$").is_match(text).then(|| self.operand(text, line))??;
                 let value = fixed_text(&value).map(|it| it.to_lowercase()).or_else(|| plan_call("lower", &[&value]))?;
                 return Some(Settings::of(key, format!("{value} {as_text}")));
             }
         };
-        let script = pattern(r#"vars\.get\(["']([\w.-]+)["']\)"#).replace_all(script, "\"$${$1}\"");
-        let script = pattern(r#"!\s*("[^"]*")\.equals\(("[^"]*")\)"#).replace_all(&script, "$1 != $2");
-        let script = pattern(r#"\.equals\(("[^"]*")\)"#).replace_all(&script, " == $1");
-        let operand = r#"(\$\{[^{}]+\}|-?[\d.]+|true|false|"[^"]*"|'[^']*')"#;
-        let comparison = pattern(&format!(r"^\s*{operand}\s*(?:([=!]=|[<>]=?)=?\s*{operand})?[\s;]*$"));
+        let script = pattern!(r#"vars\.get\(["']([\w.-]+)["']\)"#).replace_all(script, "\"$${$1}\"");
+        let script = pattern!(r#"!\s*("[^"]*")\.equals\(("[^"]*")\)"#).replace_all(&script, "$1 != $2");
+        let script = pattern!(r#"\.equals\(("[^"]*")\)"#).replace_all(&script, " == $1");
+        const OPERAND: &str = r#"(\$\{[^{}]+\}|-?[\d.]+|true|false|"[^"]*"|'[^']*')"#;
+        let comparison = pattern!(&format!(r"^\s*{OPERAND}\s*(?:([=!]=|[<>]=?)=?\s*{OPERAND})?[\s;]*$"));
         let mut conditions = Settings::default();
         for found in script.split("&&").map(|part| comparison.captures(part)) {
             let found = found?;

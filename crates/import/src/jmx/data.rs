@@ -1,12 +1,11 @@
 //! Translates the elements that give variables a value whenever their controller begins a pass: CSV
 //! data sets, random variables, counters and user parameters.
 
-use regex::Regex;
-
 use super::Translator;
 use super::element::Element;
 use super::functions::{arithmetic, plan_call};
 use super::variables::Variable;
+use crate::pattern::pattern;
 use crate::request::{literal, placeholder_name};
 use crate::toml::{Settings, Value};
 
@@ -304,7 +303,7 @@ impl Translator<'_> {
     /// Applies a format of Java's `DecimalFormat`, if it has only text and leading zeros.
     fn formatted(&mut self, element: Element<'_>, property: &str, number: &str) -> String {
         let format = self.setting(element, property);
-        let pattern = Regex::new(r"^([^0#,.;%'{]*)#*(0{0,99})([^0#,.;%'{]*)$").expect("a valid pattern");
+        let pattern = pattern!(r"^([^0#,.;%'{]*)#*(0{0,99})([^0#,.;%'{]*)$");
         let Some((_, [prefix, zeros, suffix])) = pattern.captures(&format).map(|found| found.extract()) else {
             self.draft.notes.not_translated(element.line(), format!("the number format of {}", element.label()));
             return number.into();

@@ -6,6 +6,7 @@ use super::Translator;
 use super::element::Element;
 use super::variables::Variable;
 use crate::notes::printable;
+use crate::pattern::pattern;
 use crate::request::{fixed_text, literal};
 use crate::toml::{Settings, Value};
 
@@ -352,7 +353,7 @@ impl Translator<'_> {
     fn regex(&mut self, pattern: &str, line: usize) -> Result<String, Untranslated> {
         let pattern = self.fixed(pattern, line).ok_or(HAS_VARIABLE)?;
         // JMeter reads a brace that begins no repetition as text, and `$` also matches before a last line break.
-        let braces = Regex::new(r"\\.|\{\d+,?\d*\}|\{|\$$").expect("a valid pattern");
+        let braces = pattern!(r"\\.|\{\d+,?\d*\}|\{|\$$");
         let escape = |found: &regex::Captures<'_>| match &found[0] {
             "{" => r"\{".to_string(),
             "$" if !pattern.contains("(?m") => r"\n?$".to_string(),
@@ -382,7 +383,7 @@ impl Translator<'_> {
                 .info(line, "left out: `Assertion.test_strings`; JMeter reads only `Asserion.test_strings`");
         }
         // JMeter's headers begin with the status line.
-        let status_line = Regex::new(r"^HTTP/|^[1-5]\d\d\b|^OK$").expect("a valid pattern");
+        let status_line = pattern!(r"^HTTP/|^[1-5]\d\d\b|^OK$");
         let of_status_line = strings
             .iter()
             .filter(|it| field == "Assertion.response_headers" && status_line.is_match(it.value()))
@@ -514,21 +515,19 @@ impl Translator<'_> {
 
 /// Whether a selector of JSoup means the same to assize, and is accepted.
 fn is_supported_selector(selector: &str) -> bool {
-    let known =
-        Regex::new(r"\[[^\]]*\]|:(not|nth-child|nth-of-type|first-child|first-of-type)").expect("a valid pattern");
+    let known = pattern!(r"\[[^\]]*\]|:(not|nth-child|nth-of-type|first-child|first-of-type)");
     !known.replace_all(selector, "").contains([':', '+', '~']) && !selector.contains("~=")
 }
 
 /// JSoup needs no quotes in `[name=a.b]`.
 fn with_quoted_values(selector: &str) -> String {
-    let bare = Regex::new(r#"(\[[\w-]+[*^$]?=)([^\]"']*[^\]"'a-zA-Z_][^\]"']*)\]"#).expect("a valid pattern");
+    let bare = pattern!(r#"(\[[\w-]+[*^$]?=)([^\]"']*[^\]"'a-zA-Z_][^\]"']*)\]"#);
     bare.replace_all(selector, "$1\"$2\"]").into_owned()
 }
 
 /// The extractor for an XPath of names and attributes that ends in an attribute.
 fn css_of_xpath(query: &str) -> Option<Settings> {
-    let step =
-        Regex::new(r#"^(//?)([a-z][a-z\d]*|\*)(?:\[@([a-z-]+) *= *['"]([^'"\\]*)['"]\])?"#).expect("a valid pattern");
+    let step = pattern!(r#"^(//?)([a-z][a-z\d]*|\*)(?:\[@([a-z-]+) *= *['"]([^'"\\]*)['"]\])?"#);
     let (mut rest, attribute) =
         query.rsplit_once("/@").filter(|(path, _)| path.starts_with("//") && !path.contains("tbody"))?;
     let mut selector = String::new();
@@ -579,13 +578,13 @@ fn restrict_statuses(
 
 /// Whether a pattern matches only itself, once its variables are filled in.
 fn is_plain(pattern: &str) -> bool {
-    let variables = Regex::new(r"\$\{\w+\}").expect("a valid pattern");
+    let variables = pattern!(r"\$\{\w+\}");
     !variables.replace_all(pattern, "").contains(|c| r"\.+*?()|[]{}^$".contains(c))
 }
 
 /// The JSON pointer for a JSONPath of keys, indices, `*` and `..`.
 fn pointer(path: &str) -> Result<String, Untranslated> {
-    let segment = Regex::new(r#"^(?:\.?\[(?:(\d+|\*)|'([^']*)'|"([^"]*)")\]|\.?([^.\[\]()?@{|\s]+))"#).expect("valid");
+    let segment = pattern!(r#"^(?:\.?\[(?:(\d+|\*)|'([^']*)'|"([^"]*)")\]|\.?([^.\[\]()?@{|\s]+))"#);
     // A path without `$` is read as if it began with `$.`.
     let path = path.trim().strip_prefix('$').map_or_else(|| format!(".{}", path.trim()), String::from);
     let mut rest = &*path;

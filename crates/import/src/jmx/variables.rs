@@ -86,10 +86,11 @@ impl Translator<'_> {
             return known.clone();
         }
         let mut unused = placeholder_name(&key.replace('*', "list"));
-        if self.plan_names.values().any(|known| *known == unused) {
+        if self.used_names.contains(&unused) {
             unused = format!("{unused}-{}", self.plan_names.len());
         }
         self.plan_names.insert(key, unused.clone());
+        self.used_names.insert(unused.clone());
         unused
     }
 
