@@ -173,9 +173,10 @@ impl<'a> Scanner<'a> {
             return Ok(());
         }
         let text = self.string()?;
-        match integer(&text) {
-            Some(number) if is_key && self.notation == Notation::Json => sink.integer(number),
-            _ => sink.string(&text),
+        let may_be_number = is_key && self.notation == Notation::Json && text.starts_with(|c: char| !c.is_alphabetic());
+        match may_be_number.then(|| integer(&text)).flatten() {
+            Some(number) => sink.integer(number),
+            None => sink.string(&text),
         }
         Ok(())
     }

@@ -4,8 +4,11 @@
 //! The text may be cut off, or be quoted in another one, so it is scanned and not parsed.
 
 use std::ops::Range;
+use std::sync::LazyLock;
 
-use super::names::{Secrecy, looks_random};
+use aho_corasick::AhoCorasick;
+
+use super::names::{STEMS, Secrecy, looks_random};
 use super::{MIN_BYTES, REDACTED, password_in_url, redact, register_token};
 
 /// A secret in a text.
@@ -57,7 +60,8 @@ pub(crate) fn replace_fields(text: &str, replace: &mut dyn FnMut(&str, &str) -> 
 /// The secret fields, in the order of the text. They do not overlap.
 pub(crate) fn secret_fields(text: &str) -> Vec<SecretField<'_>> {
     let mut fields: Vec<SecretField<'_>> = Vec::new();
-    for (at, separator) in text.match_indices([':', '=', '>', ' ']) {
+    for at in separators_near_hints(text) {
+        let separator = &text[at..=at];
         if fields.last().is_some_and(|field| at < field.span.end) {
             continue;
         }
@@ -80,6 +84,25 @@ pub(crate) fn secret_fields(text: &str) -> Vec<SecretField<'_>> {
         }
     }
     fields
+}
+
+/// Where `:`, `=`, `>` or a space stands near a secret name, a JSON Web Token or a URL, in order.
+fn separators_near_hints(text: &str) -> impl Iterator<Item = usize> {
+    /// Room for white space and `"Bearer ` before a token, and for the rest of a tag after a name.
+    const BYTES_BEFORE: usize = 64;
+    const BYTES_AFTER: usize = 256;
+    static HINTS: LazyLock<AhoCorasick> = LazyLock::new(|| {
+        let hints = STEMS.into_iter().chain(["eyJ", "://"]);
+        let mut builder = AhoCorasick::builder();
+        builder.ascii_case_insensitive(true).build(hints).expect("a few short texts")
+    });
+    let mut examined = 0;
+    let near = HINTS.find_iter(text).flat_map(move |hint| {
+        let start = hint.start().saturating_sub(BYTES_BEFORE).max(examined);
+        examined = text.len().min(hint.end() + BYTES_AFTER);
+        start..examined
+    });
+    near.filter(|at| matches!(text.as_bytes()[*at], b':' | b'=' | b'>' | b' '))
 }
 
 /// The name at the end of `before`, as in `"name":`, `name=`, `<name>`, `--name ` or `<input name="name" value=`.

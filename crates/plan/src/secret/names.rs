@@ -4,6 +4,52 @@ use std::path::Path;
 
 use super::is_distinctive;
 
+// Parts count anywhere in a name, and words only between separators.
+const CREDENTIAL_PARTS: [&str; 15] = [
+    "password",
+    "passwd",
+    "passwort",
+    "passphrase",
+    "passcode",
+    "userpass",
+    "secret",
+    "token",
+    "apikey",
+    "secretkey",
+    "secretaccesskey",
+    "privatekey",
+    "subscriptionkey",
+    "licensekey",
+    "cardnumber",
+];
+const CREDENTIAL_WORDS: [&str; 7] = ["cvc", "cvv", "otp", "pass", "pin", "pw", "pwd"];
+const POSSIBLE_PARTS: [&str; 5] = ["credential", "authorization", "cookie", "accesskey", "sessionid"];
+const POSSIBLE_WORDS: [&str; 6] = ["auth", "bearer", "csrf", "jwt", "session", "sid"];
+
+/// Every secret name has one of these, so a text without them need not be examined.
+pub(super) const STEMS: [&str; 20] = [
+    "appid",
+    "auth",
+    "bearer",
+    "cookie",
+    "credential",
+    "csrf",
+    "cvc",
+    "cvv",
+    "jwt",
+    "key",
+    "number",
+    "otp",
+    "pass",
+    "pin",
+    "pw",
+    "secret",
+    "session",
+    "sid",
+    "sig",
+    "token",
+];
+
 /// What a name says about its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Secrecy {
@@ -21,27 +67,6 @@ pub(crate) enum Secrecy {
 
 impl Secrecy {
     pub(crate) fn from_name(name: &str) -> Secrecy {
-        // Parts count anywhere in a name, and words only between separators.
-        const CREDENTIAL_PARTS: [&str; 15] = [
-            "password",
-            "passwd",
-            "passwort",
-            "passphrase",
-            "passcode",
-            "userpass",
-            "secret",
-            "token",
-            "apikey",
-            "secretkey",
-            "secretaccesskey",
-            "privatekey",
-            "subscriptionkey",
-            "licensekey",
-            "cardnumber",
-        ];
-        const CREDENTIAL_WORDS: [&str; 7] = ["cvc", "cvv", "otp", "pass", "pin", "pw", "pwd"];
-        const POSSIBLE_PARTS: [&str; 5] = ["credential", "authorization", "cookie", "accesskey", "sessionid"];
-        const POSSIBLE_WORDS: [&str; 6] = ["auth", "bearer", "csrf", "jwt", "session", "sid"];
         const METADATA_ENDINGS: &str = "address algorithm command count dir domain endpoint expiry file header host \
             label length lifetime limit method mode name path policy port provider server service sock timeout ttl \
             type";
@@ -120,4 +145,17 @@ pub(super) fn looks_random(value: &str) -> bool {
         let after_number = word.trim_start_matches(|c: char| c.is_ascii_digit());
         after_number.contains(|c: char| c.is_ascii_digit())
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_secret_name_has_a_stem() {
+        let keys = ["x-signature", "appkey", "app_key", "pwd", "sig", "appid"];
+        for name in [&CREDENTIAL_PARTS[..], &CREDENTIAL_WORDS, &POSSIBLE_PARTS, &POSSIBLE_WORDS, &keys].concat() {
+            assert!(is_secret_name(name) && STEMS.iter().any(|stem| name.contains(stem)), "{name}");
+        }
+    }
 }

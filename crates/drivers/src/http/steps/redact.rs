@@ -55,9 +55,12 @@ impl<'a> Redactor<'a> {
     /// If a secret is taken from the page, registers its other secrets, such as a `refresh_token`. Other
     /// pages are not scanned, because that would slow the load down.
     pub(super) fn register_other_secrets(&self, page: &ResponseBody<'_>) {
-        const SCANNED_CHARS: usize = 8 << 10;
+        const SCANNED_BYTES: usize = 8 << 10;
         if self.taken.iter().any(|(name, _)| self.hidden(name) == Some(&Datum::Nil)) {
-            secret::register_fields(&shortened(page.text, SCANNED_CHARS));
+            let end = (0..=SCANNED_BYTES)
+                .rfind(|at| page.text.is_char_boundary(*at))
+                .filter(|_| page.text.len() > SCANNED_BYTES);
+            secret::register_fields(&page.text[..end.unwrap_or(page.text.len())]);
         }
     }
 
