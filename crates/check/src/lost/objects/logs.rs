@@ -1,5 +1,6 @@
 //! What logs have lost: acknowledged records, and committed offsets.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::Outcome;
@@ -37,7 +38,7 @@ pub(super) fn losses(operations: &[EventPair<'_>], has_retention: bool) -> Optio
     let mut is_known = true;
     for (log, records) in sent_records(operations, &final_polls) {
         let nodes = Vec::from_iter(final_polls.get(&log)?.values());
-        let sends = BTreeMap::from_iter(records.iter().map(|record| (record.value, record.send)));
+        let sends = LazyCell::new(|| BTreeMap::from_iter(records.iter().map(|record| (record.value, record.send))));
         let ranges = Vec::from_iter(nodes.iter().filter_map(|node| Some((node, node.first()?, node.last()?))));
         let is_in_head = |record: &SentRecord<'_, '_>, (value, offset): (i64, i64)| match record.offset {
             Some(own) => own < offset,
