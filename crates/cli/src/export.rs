@@ -5,9 +5,9 @@ use std::path::Path;
 
 use ::run::REGISTRY;
 use clap::ValueEnum;
-use history::History;
 use history::event::{self, Notation};
 use history::import::{self, ImportOptions};
+use history::{History, OperationSource, RecordStream};
 use runner::analysis;
 use runner::export::{hlog, jtl, openmetrics};
 
@@ -71,7 +71,10 @@ fn as_history(path: &Path, notation: Notation, out: &mut impl Write) -> CliResul
 /// Reads a run of any workload, or a file of register operations. Fails if there are no timestamps.
 fn with_times(path: &Path) -> CliResult<History> {
     let path = &import::find(path)?;
-    let mut history = history::agent_times::open_as_measured(path)?.map_or_else(|| History::open(path), Ok)?;
+    let mut history = match RecordStream::open_as_measured(path)? {
+        Some(measured) => History::from_operations(measured.all()),
+        None => History::open(path)?,
+    };
     if history.has_times() {
         if history.key_names.is_empty() {
             history.key_names = analysis::step_names(&REGISTRY, path);

@@ -164,7 +164,7 @@ fn report(run: &Path, open: bool) -> CliResult {
     let exit_code = match ::audit::AuditReport::rewrite(&folder)? {
         Some(audit) => audit.exit_code,
         None => {
-            let results = runner::analysis::write_reports(&::run::REGISTRY, &folder)?;
+            let results = runner::analysis::write_reports(&::run::REGISTRY, &folder, ::check::Limit::default())?;
             // Standard output has only the path, for scripts.
             if let Some(failure) = results.main_failure() {
                 eprintln!("{}", results.what_happened(failure));

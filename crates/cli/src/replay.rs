@@ -117,7 +117,7 @@ fn find_cause(run: &Folder, options: &ReplayOptions) -> CliResult {
         return Err(exit.error("there was no time for the first continuations; raise `--for`"));
     };
     run.write_json(report::FailureCause::FILE, &cause).map_err(RunError::from)?;
-    runner::analysis::write_reports(&run::REGISTRY, run)?;
+    runner::analysis::write_reports(&run::REGISTRY, run, ::check::Limit::default())?;
     println!("{}", cause.describe());
     cause
         .events

@@ -66,7 +66,7 @@ impl ClientIntervals {
     pub fn measure(load: &ObservedLoad<'_>) -> ClientIntervals {
         let empty = ClientInterval { sent: vec![TimedCount::default(); load.nodes.len()], ..ClientInterval::default() };
         let mut clients = ClientIntervals { intervals: vec![empty; load.activity.len()], fastest: BTreeMap::new() };
-        let operations = load.history.iter().chain(load.history.never_sent.iter());
+        let operations = load.history.all();
         for operation in operations.filter(|it| it.phase != Phase::Final && it.due < load.span.end) {
             clients.add(load, &operation);
         }

@@ -48,7 +48,7 @@ pub(crate) fn by_request(load: &ObservedLoad<'_>) -> Vec<RequestCalls> {
 
     let mut kinds = BTreeMap::<u32, CountedRequests<'_>>::new();
     let mut busy_until = Time::ZERO;
-    let mut operations = load.history.iter().peekable();
+    let mut operations = load.history.sent().peekable();
     while let Some(operation) = operations.next() {
         let end = load.end_of(&operation);
         let began_alone = busy_until <= operation.sent;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use base::Time;
-use history::{History, Operation};
+use history::{Operation, OperationSource};
 use measure::{Histogram, Measurement, Objective, ObjectiveStatus, ProcessorSample, Span};
 
 use crate::clients::{ClientIntervals, ClientSummary};
@@ -49,7 +49,7 @@ impl Symptom {
 /// The stored measurements of a load.
 pub struct ObservedLoad<'a> {
     /// The clients' operations.
-    pub history: &'a History,
+    pub history: &'a dyn OperationSource,
     /// The part of the load to look at.
     pub span: Span,
     /// What the objectives say about it.
@@ -72,7 +72,7 @@ pub struct ObservedLoad<'a> {
 
 impl<'a> ObservedLoad<'a> {
     /// A load of which only the operations are known.
-    pub fn new(history: &'a History, span: Span, timeout: Duration) -> ObservedLoad<'a> {
+    pub fn new(history: &'a dyn OperationSource, span: Span, timeout: Duration) -> ObservedLoad<'a> {
         ObservedLoad {
             history,
             span,

@@ -14,20 +14,17 @@
 //! | 8 + 24 n | 24 | a completed operation: the number of its record, `sent` and `done` |
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, BufReader, Read as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use base::Time;
 
 use crate::error::OpenError;
-use crate::history::{Collector, History};
 use crate::operation::{Completion, ErrorKind, Operation, Outcome};
-use crate::segment;
 
 const EXTENSION: &str = "times";
 const HEAD_SIZE: usize = 8;
-const ENTRY_SIZE: usize = 24;
 
 /// Writes the side file of one recorder.
 #[derive(Debug)]
@@ -43,7 +40,7 @@ impl TimesWriter {
     /// # Errors
     /// If it cannot be written.
     pub fn create(dir: &Path, writer: u16) -> io::Result<TimesWriter> {
-        let file = File::create_new(dir.join(format!("{writer:03}.{EXTENSION}")))?;
+        let file = File::create_new(side_file(dir, writer))?;
         let mut times = TimesWriter { file, length: HEAD_SIZE as u64, entries: Vec::new() };
         times.commit(Time::MAX)?;
         Ok(times)
@@ -95,56 +92,43 @@ pub(crate) fn known_at(horizon: Option<Time>, operation: Operation) -> Option<Op
     Some(Operation { done: Time::MAX, completion: Completion::info(ErrorKind::Abandoned), ..operation })
 }
 
-/// All operations of a run with the times that their agents have measured. Do not check them: the
-/// agents' clocks differ. `None` for a run without agents.
-///
-/// # Errors
-/// If a file cannot be read.
-pub fn open_as_measured(path: &Path) -> Result<Option<History>, OpenError> {
-    let dir = records_folder(path);
-    if side_files(&dir).is_empty() {
-        return Ok(None);
-    }
-    let mut operations = Collector::with_capacity(0);
-    let mut current = PathBuf::new();
-    let mut entries = Vec::new().into_iter().peekable();
-    let mut record = 0;
-    for path in segment::paths(&dir)? {
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let side_file = dir.join(name.split('-').next().unwrap_or_default()).with_extension(EXTENSION);
-        if side_file != current {
-            entries = read_entries(&side_file)?.into_iter().peekable();
-            record = 0;
-            current = side_file;
-        }
-        segment::read(&path, |mut operation| {
-            if let Some([_, sent, done]) = entries.next_if(|entry| entry[0] == record) {
-                operation.sent = Time(sent);
-                operation.done = Time(done);
-            }
-            if operation.sent != Time::MAX {
-                operations.push(operation);
-            }
-            record += 1;
-        })?;
-    }
-    Ok(Some(operations.finish()))
+/// Whether load agents have sent operations of this run.
+pub fn has_agents(path: &Path) -> bool {
+    !side_files(&records_folder(path)).is_empty()
 }
 
-/// The entries of a side file, sorted by record.
-fn read_entries(path: &Path) -> Result<Vec<[u64; 3]>, OpenError> {
-    let bytes = match fs::read(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-        bytes => bytes.map_err(|source| OpenError::Io { path: path.to_owned(), source })?,
+/// The measured times of one record.
+#[derive(Clone, Copy)]
+pub(crate) struct MeasuredTimes {
+    pub record: u64,
+    pub sent: Time,
+    pub done: Time,
+}
+
+/// The entries of a writer's side file, in the order in which their operations were completed.
+pub(crate) fn entries(dir: &Path, writer: u16) -> Result<impl Iterator<Item = MeasuredTimes> + use<>, OpenError> {
+    let path = side_file(dir, writer);
+    let mut file = match File::open(&path) {
+        Ok(file) => Some(BufReader::new(file)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+        Err(source) => return Err(OpenError::Io { path, source }),
     };
-    let (words, _) = bytes.get(HEAD_SIZE..).unwrap_or_default().as_chunks::<8>();
-    let (entries, _) = words.as_chunks::<{ ENTRY_SIZE / 8 }>();
-    let mut entries: Vec<[u64; 3]> = entries.iter().map(|entry| entry.map(u64::from_le_bytes)).collect();
-    entries.sort_by_key(|entry| entry[0]);
-    Ok(entries)
+    let mut next_word = move || {
+        let mut word = [0; 8];
+        file.as_mut()?.read_exact(&mut word).ok()?;
+        Some(u64::from_le_bytes(word))
+    };
+    let _horizon = next_word();
+    Ok(std::iter::from_fn(move || {
+        Some(MeasuredTimes { record: next_word()?, sent: Time(next_word()?), done: Time(next_word()?) })
+    }))
 }
 
-fn records_folder(path: &Path) -> PathBuf {
+fn side_file(dir: &Path, writer: u16) -> PathBuf {
+    dir.join(format!("{writer:03}.{EXTENSION}"))
+}
+
+pub(crate) fn records_folder(path: &Path) -> PathBuf {
     Some(path.join("history")).filter(|inner| inner.is_dir()).unwrap_or_else(|| path.to_owned())
 }
 

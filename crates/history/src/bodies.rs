@@ -52,10 +52,10 @@ impl BodyWriter {
     }
 }
 
-/// Reads single bodies from a file that is still being written.
+/// Reads single bodies from a file, which may still be written.
 #[derive(Debug)]
 pub(crate) struct BodyTail {
-    path: PathBuf,
+    pub(crate) path: PathBuf,
     file: Option<File>,
 }
 
@@ -66,6 +66,11 @@ impl BodyTail {
 
     /// The body at this offset. A record points to it, so it is complete.
     pub(crate) fn get(&mut self, offset: u64) -> io::Result<Datum> {
+        Datum::parse(&self.text(offset)?).map_err(|error| io::Error::other(error.message))
+    }
+
+    /// The same as JSON.
+    pub(crate) fn text(&mut self, offset: u64) -> io::Result<String> {
         let file = match &mut self.file {
             Some(file) => file,
             none => none.insert(File::open(&self.path)?),
@@ -74,8 +79,7 @@ impl BodyTail {
         file.read_exact_at(&mut length, offset)?;
         let mut text = vec![0; u32::from_le_bytes(length) as usize];
         file.read_exact_at(&mut text, offset + 4)?;
-        let text = std::str::from_utf8(&text).map_err(io::Error::other)?;
-        Datum::parse(text).map_err(|error| io::Error::other(error.message))
+        String::from_utf8(text).map_err(io::Error::other)
     }
 }
 

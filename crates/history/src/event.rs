@@ -22,6 +22,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::labels::{self, Labels, ProcessNames};
+use crate::operation::OperationClass;
 use crate::operation::Outcome;
 use reply::ReplyValidator;
 
@@ -267,6 +268,8 @@ pub struct Events {
     pub levels_with_sessions: Option<&'static str>,
     /// Whether the functions are a user's own, so that an `add` or a `write` may return anything.
     pub has_own_functions: bool,
+    /// If these events are an excerpt of a run: how many operations of each class it leaves out.
+    pub omitted: BTreeMap<OperationClass, usize>,
     /// Whether keys have a field of their own, so that a value `[1 2]` is never a key and its
     /// value.
     pub(crate) has_key_field: bool,
@@ -281,6 +284,7 @@ impl Default for Events {
             real_time: true,
             levels_with_sessions: None,
             has_own_functions: false,
+            omitted: BTreeMap::new(),
             has_key_field: false,
             arena: Arena::default(),
             rows: Vec::new(),
@@ -290,6 +294,11 @@ impl Default for Events {
 }
 
 impl Events {
+    /// How many operations of these classes an excerpt leaves out.
+    pub fn count_omitted(&self, is_counted: impl Fn(&OperationClass) -> bool) -> usize {
+        self.omitted.iter().filter(|(class, _)| is_counted(class)).map(|(_, count)| count).sum()
+    }
+
     /// The number of events.
     pub fn len(&self) -> usize {
         self.rows.len()

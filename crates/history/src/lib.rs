@@ -8,6 +8,8 @@
 //! - [`AdminOperation`]: admin operations such as membership changes. Checkers ignore them.
 //! - [`History`]: all operations of a run, as the checkers read them. [`History::open`] reads a run
 //!   folder, JSON Lines or Jepsen's EDN, and detects the format from the content.
+//! - [`RecordStream`]: reads the operations of a run again and again without holding them. An
+//!   [`OperationSource`] is either that or a [`History`].
 //! - [`Labels`]: the original names of processes and values, for counterexamples and diagrams.
 //! - [`object`]: histories of queues, sets, counters, locks and other objects.
 //! - [`Recorder`]: writes one fixed-size record per operation before the request is sent, and
@@ -54,6 +56,7 @@ mod redacted;
 pub mod register;
 pub mod responses;
 pub mod segment;
+mod stream;
 mod tail;
 pub mod txn;
 pub mod verdicts;
@@ -68,7 +71,8 @@ pub use initial::InitialValue;
 pub use invocation::{Answer, Invocation, REGISTER};
 pub use labels::Labels;
 pub use lazy_json::{LazyJson, Member};
-pub use operation::{Claim, Completion, ErrorKind, Function, NIL, Operation, Outcome, Phase, Request};
+pub use operation::{Claim, Completion, ErrorKind, Function, NIL, Operation, OperationClass, Outcome, Phase, Request};
 pub use recorder::{Recorder, Slot};
 pub use segment::ClockDomain;
+pub use stream::{OperationSource, RecordStream};
 pub use tail::{Tail, TailEvent};

@@ -324,8 +324,24 @@ impl Operation {
         Operation { process, node, request, due: sent, sent, done, completion, phase: Phase::Load }
     }
 
+    /// Its key and how it has ended.
+    pub fn class(&self) -> OperationClass {
+        OperationClass { key: self.request.key, outcome: self.completion.outcome, error: self.completion.error }
+    }
+
     /// Whether it was still queued in the client at its deadline, so that the system never saw it.
     pub fn was_never_sent(&self) -> bool {
         self.completion.error == ErrorKind::NeverSent
     }
+}
+
+/// The operations on one key, or of one step, that have ended in the same way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct OperationClass {
+    /// The key, or the index of the step.
+    pub key: u32,
+    /// The outcome.
+    pub outcome: Outcome,
+    /// The kind of error.
+    pub error: ErrorKind,
 }

@@ -173,6 +173,7 @@ unsafe fn write_completion_with_flags(address: *mut u8, done: Time, completion: 
 }
 
 /// Reads one record. Returns `None` if it is empty, and an error if it is invalid.
+#[inline]
 pub fn read(bytes: &[u8; SIZE]) -> Result<Option<Operation>, String> {
     let status = bytes[63] & 0x0F;
     let status = *Status::ALL.get(usize::from(status)).ok_or_else(|| format!("status code {status}"))?;

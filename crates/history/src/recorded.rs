@@ -6,7 +6,7 @@ use std::collections::btree_map::Entry;
 use std::path::{Path, PathBuf};
 
 use crate::agent_times;
-use crate::bodies::Bodies;
+use crate::bodies::{Bodies, BodyTail};
 use crate::datum::Datum;
 use crate::error::OpenError;
 use crate::error_response;
@@ -16,6 +16,7 @@ use crate::operation::{Function, NIL, Operation, Outcome};
 use crate::order::{self, Endpoint, Interval};
 use crate::record::BodyOffsets;
 use crate::segment::{self, Header};
+use crate::stream::Record;
 
 /// The folder and the segments of a run folder, its `history` folder, or a single segment.
 fn segments(path: &Path) -> Result<(PathBuf, Vec<PathBuf>), OpenError> {
@@ -94,15 +95,31 @@ pub fn events_with(path: &Path, unrecorded: &[UnrecordedOperation]) -> Result<Ev
             unread.insert(Bodies::open(&dir, writer)?);
         }
         for (operation, offsets) in operations.drain(..) {
-            let Some(visible) = agent_times::known_at(horizon, operation) else { continue };
-            let result = offsets.result.filter(|_| visible.completion == operation.completion);
-            builder.operation(&visible, BodyOffsets { result, ..offsets }, &bodies[&writer])?;
+            let Some(visible) = (Record { operation, writer, offsets }).known_at(horizon) else { continue };
+            builder.operation(&visible.operation, visible.offsets, &bodies[&writer])?;
         }
     }
     for UnrecordedOperation { operation, argument, result } in unrecorded {
         let offsets =
             BodyOffsets { argument: (!argument.is_nil()).then_some(0), result: (!result.is_nil()).then_some(1) };
         builder.operation(operation, offsets, &[argument.to_string(), result.to_string()])?;
+    }
+    Ok(builder.finish())
+}
+
+/// The events of some records of the `history` folder `dir`. Each has its key if the whole run `is_keyed`.
+pub(crate) fn events_of(dir: &Path, records: &[Record], is_keyed: bool) -> Result<Events, OpenError> {
+    let mut builder = EventsBuilder { keyed: is_keyed, ..EventsBuilder::new() };
+    let mut files = BTreeMap::new();
+    for Record { operation, writer, offsets } in records {
+        let file = files.entry(*writer).or_insert_with(|| BodyTail::new(dir, *writer));
+        let mut read = |offset: Option<u64>| {
+            let text = offset.map_or(Ok(String::new()), |offset| file.text(offset));
+            text.map_err(|source| OpenError::Io { path: file.path.clone(), source })
+        };
+        let bodies = [read(offsets.argument)?, read(offsets.result)?];
+        let positions = BodyOffsets { argument: offsets.argument.and(Some(0)), result: offsets.result.and(Some(1)) };
+        builder.operation(operation, positions, &bodies)?;
     }
     Ok(builder.finish())
 }

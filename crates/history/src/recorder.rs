@@ -268,7 +268,7 @@ impl Recorder {
 
     fn next_segment(&mut self) -> io::Result<Segment> {
         let Some((_, created)) = &self.prefaulter else {
-            self.segments.last().iter().for_each(|full| release(&full.map()));
+            self.segments.last().map(Segment::map).iter().for_each(|full| release(full, full.len()));
             return self.factory.create(self.segments.len() as u32);
         };
         let next = created.try_recv().or_else(|error| {
@@ -357,7 +357,7 @@ impl Prefaulter {
                 }
             }
             self.touch_around(segment, used);
-            self.release_before(segment.saturating_sub(1));
+            self.release_behind(segment, used);
             self.tick += 1;
             thread::park_timeout(TICK);
         }
@@ -367,9 +367,17 @@ impl Prefaulter {
         }
     }
 
-    fn release_before(&mut self, segment: usize) {
-        self.maps.iter().take(segment).skip(self.released).for_each(|map| release(map));
-        self.released = self.released.max(segment);
+    /// Releases the pages that [`touch_around`](Self::touch_around) no longer touches.
+    fn release_behind(&mut self, segment: usize, used: usize) {
+        let page = (HEADER_SIZE + used * record::SIZE) / PAGE;
+        let first_touched = if page < BEHIND_PAGES { segment.saturating_sub(1) } else { segment };
+        self.maps.iter().take(first_touched).skip(self.released).for_each(|map| release(map, map.len()));
+        self.released = self.released.max(first_touched);
+        if self.tick.is_multiple_of(SLOW_TICKS)
+            && let Some(map) = self.maps.get(segment)
+        {
+            release(map, page.saturating_sub(BEHIND_PAGES) * PAGE);
+        }
     }
 
     /// Keeps the pages around the writer's position writable.
@@ -387,12 +395,12 @@ impl Prefaulter {
     }
 }
 
-/// Releases the pages of a full segment, so that resident memory does not grow with the run. A late
-/// completion faults its page in again.
-fn release(map: &MmapRaw) {
+/// Releases the first `length` bytes of a segment, so that resident memory does not grow with the run.
+/// A late completion faults its page in again.
+fn release(map: &MmapRaw, length: usize) {
     // SAFETY: the mapping is shared, so the data stays in the file; only the page table entries are
     // dropped.
-    let _ = unsafe { map.unchecked_advise(memmap2::UncheckedAdvice::DontNeed) };
+    let _ = unsafe { map.unchecked_advise_range(memmap2::UncheckedAdvice::DontNeed, 0, length) };
 }
 
 /// Stores to pages of records without changing them. Skips the header and pages past the end.

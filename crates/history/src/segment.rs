@@ -174,36 +174,79 @@ pub(crate) fn read_with_bodies(
     path: &Path,
     mut each: impl FnMut(Operation, BodyOffsets),
 ) -> Result<Option<Header>, OpenError> {
-    let malformed =
-        |at: usize, message: String| OpenError::Malformed { path: path.to_owned(), line: 0, column: at, message };
-    let io = |source| OpenError::Io { path: path.to_owned(), source };
-    let file = File::open(path).map_err(io)?;
-    let length = file.metadata().map_err(io)?.len() as usize;
-    if length < HEADER_SIZE {
-        return Ok(None);
+    let Some(mut reader) = SegmentReader::open(path)? else { return Ok(None) };
+    while let Some((operation, offsets)) = reader.next_record()? {
+        each(operation, offsets);
     }
-    let mut header = vec![0; HEADER_SIZE];
-    file.read_exact_at(&mut header, 0).map_err(io)?;
-    if header[..8] == [0; 8] {
-        return Ok(None);
-    }
-    let header = Header::decode(&header).map_err(|(at, message)| malformed(at, message))?;
-    let mut chunk = vec![0; 1 << 20];
-    let mut at = HEADER_SIZE;
-    // A truncated last record is ignored.
-    while at + record::SIZE <= length {
-        let size = chunk.len().min((length - at) / record::SIZE * record::SIZE);
-        file.read_exact_at(&mut chunk[..size], at as u64).map_err(io)?;
-        for (i, bytes) in chunk[..size].chunks_exact(record::SIZE).enumerate() {
-            let bytes = bytes.try_into().expect("a whole record");
-            match record::read(bytes).map_err(|message| malformed(at + i * record::SIZE, message))? {
-                Some(operation) => each(operation, record::bodies(bytes)),
-                None => return Ok(Some(header)),
-            }
+    Ok(Some(reader.header))
+}
+
+/// Reads the records of one segment, in the order of claims.
+pub(crate) struct SegmentReader {
+    pub(crate) header: Header,
+    path: PathBuf,
+    file: File,
+    /// The offsets of the next record, and of the end of the last whole one.
+    at: usize,
+    end: usize,
+    chunk: Vec<u8>,
+    /// How many bytes of `chunk` have been read.
+    used: usize,
+}
+
+impl SegmentReader {
+    const CHUNK_BYTES: usize = 64 << 10;
+
+    /// `None` if the segment has no header yet.
+    pub(crate) fn open(path: &Path) -> Result<Option<SegmentReader>, OpenError> {
+        let io = |source| OpenError::Io { path: path.to_owned(), source };
+        let file = File::open(path).map_err(io)?;
+        let length = file.metadata().map_err(io)?.len() as usize;
+        if length < HEADER_SIZE {
+            return Ok(None);
         }
-        at += size;
+        let mut header = vec![0; HEADER_SIZE];
+        file.read_exact_at(&mut header, 0).map_err(io)?;
+        if header[..8] == [0; 8] {
+            return Ok(None);
+        }
+        let header = Header::decode(&header).map_err(|(at, message)| malformed(path, at, message))?;
+        let end = length - length % record::SIZE;
+        Ok(Some(SegmentReader {
+            header,
+            path: path.to_owned(),
+            file,
+            at: HEADER_SIZE,
+            end,
+            chunk: Vec::new(),
+            used: 0,
+        }))
     }
-    Ok(Some(header))
+
+    /// The next record; `None` at the end.
+    #[inline]
+    pub(crate) fn next_record(&mut self) -> Result<Option<(Operation, BodyOffsets)>, OpenError> {
+        if self.used == self.chunk.len() {
+            self.read_chunk()?;
+        }
+        let Some(bytes) = self.chunk[self.used..].first_chunk() else { return Ok(None) };
+        let operation = record::read(bytes).map_err(|message| malformed(&self.path, self.at, message))?;
+        let Some(operation) = operation else { return Ok(None) };
+        self.at += record::SIZE;
+        self.used += record::SIZE;
+        Ok(Some((operation, record::bodies(bytes))))
+    }
+
+    fn read_chunk(&mut self) -> Result<(), OpenError> {
+        self.chunk.resize(Self::CHUNK_BYTES.min(self.end - self.at), 0);
+        self.used = 0;
+        let read = self.file.read_exact_at(&mut self.chunk, self.at as u64);
+        read.map_err(|source| OpenError::Io { path: self.path.clone(), source })
+    }
+}
+
+fn malformed(path: &Path, at: usize, message: String) -> OpenError {
+    OpenError::Malformed { path: path.to_owned(), line: 0, column: at, message }
 }
 
 /// Visits the first records of a segment, until `visit` returns false.
@@ -236,7 +279,11 @@ pub(crate) fn paths(dir: &Path) -> Result<Vec<PathBuf>, OpenError> {
         let message = "the folder holds no segment of records (`NNN-NNNN.rec`)".to_string();
         return Err(OpenError::Unrecognised { path: dir.to_owned(), message });
     }
-    paths.sort();
+    // The number of a segment may outgrow its four digits.
+    paths.sort_by_cached_key(|path| {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        (name.split('-').next().map(String::from), name.len(), name.to_string())
+    });
     Ok(paths)
 }
 

@@ -99,11 +99,17 @@ impl Histogram {
     /// Counts one operation that took this many nanoseconds.
     #[inline]
     pub fn record(&mut self, nanos: u64) {
+        self.record_many(nanos, 1);
+    }
+
+    /// Counts at least one operation, each of which took this many nanoseconds.
+    #[inline]
+    pub(crate) fn record_many(&mut self, nanos: u64, count: u64) {
         let bucket = bucket(nanos.min(MAX_NANOS));
-        self.counts[bucket] += 1;
+        self.counts[bucket] += count;
         self.use_bucket(bucket);
-        self.finite += 1;
-        self.sum += u128::from(nanos);
+        self.finite += count;
+        self.sum += u128::from(nanos) * u128::from(count);
         self.min = self.min.min(nanos);
         self.max = self.max.max(nanos);
     }

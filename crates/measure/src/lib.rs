@@ -40,6 +40,7 @@ mod objective;
 pub mod overload;
 mod paired;
 pub mod recovery;
+mod reservoir;
 pub mod scalability;
 mod series;
 mod servers;
@@ -62,6 +63,7 @@ pub use objective::{Objective, ObjectiveInputs, ObjectiveResult, ObjectiveStatus
 pub use overload::{Overload, Stress};
 pub use paired::{CONFIDENCE, Interval, MAX_PAIRS, Paired};
 pub use recovery::{FaultSpan, LoopMode, Recovery, RecoveryOutcome};
+pub use reservoir::Reservoir;
 pub use series::{Series, Span, Window};
 pub use servers::servers;
 pub use steps::{ScenarioMetrics, StepMetrics, steps};

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use history::{ErrorKind, Function, History, Operation, Outcome, Phase};
+use history::{ErrorKind, Function, Operation, OperationSource, Outcome, Phase};
 
 use crate::growth::Growth;
 use crate::histogram::{Histogram, Latency};
@@ -92,9 +92,13 @@ pub struct FunctionMetrics {
 
 impl Measurement {
     /// Measures the load phase of a history.
-    pub fn from_history(history: &History, span: Span, faults: &[FaultSpan], mode: LoopMode) -> Measurement {
-        let all =
-            || history.iter().chain(history.never_sent.iter()).filter(|operation| operation.phase != Phase::Final);
+    pub fn from_history(
+        history: &dyn OperationSource,
+        span: Span,
+        faults: &[FaultSpan],
+        mode: LoopMode,
+    ) -> Measurement {
+        let all = || history.all().filter(|operation| operation.phase != Phase::Final);
         Measurement::new(all, span, faults, mode)
     }
 

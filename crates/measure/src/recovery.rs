@@ -27,13 +27,15 @@
 use std::time::Duration;
 
 use base::Time;
-use history::{Operation, Outcome};
 
 use self::outages::OutageSearch;
 use crate::histogram::{Histogram, Latency};
 use crate::series::{Series, Span, Window};
 
+mod gaps;
 mod outages;
+
+pub use gaps::Gaps;
 
 /// How long goodput and p99 must stay good to count as recovered.
 pub const HOLD: Duration = Duration::from_secs(2);
@@ -237,70 +239,4 @@ impl RecoveryTracker<'_> {
         let is_fast = window.p99.is_some_and(|p99| p99.micros() <= limit);
         is_fast && window.goodput() >= expected * GOODPUT_SHARE
     }
-}
-
-/// The stretches without an `ok` while operations were due, in order of time.
-#[derive(Clone, Debug, Default)]
-pub struct Gaps {
-    gaps: Vec<Span>,
-}
-
-/// Shorter gaps are ignored, because they are normal spacing between operations.
-const MIN_GAP: Duration = Duration::from_millis(2);
-
-impl Gaps {
-    /// Finds the gaps of a span. Sorts the operations: 32 bytes and `log n` steps each.
-    pub fn new(operations: impl IntoIterator<Item = Operation>, span: Span) -> Gaps {
-        let mut due = Vec::new();
-        let mut oks = Vec::new();
-        for operation in operations {
-            let ok = operation.completion.outcome == Outcome::Ok;
-            if span.contains(operation.due) {
-                due.push((operation.due, if ok { operation.done } else { operation.due }));
-            }
-            if ok && span.contains(operation.done) {
-                oks.push(operation.done);
-            }
-        }
-        due.sort_unstable();
-        oks.sort_unstable();
-        oks.push(span.end);
-        Gaps { gaps: find_gaps(&due, &oks, span) }
-    }
-
-    /// The longest gap of all, and when it began.
-    pub fn longest(&self) -> Option<Span> {
-        self.gaps.iter().copied().max_by_key(|gap| gap.length())
-    }
-
-    /// The length of the longest gap that overlaps a span, counted whole; zero when there is none.
-    pub fn longest_in(&self, span: Span) -> Duration {
-        let overlapping = self.gaps.iter().filter(|gap| gap.start < span.end && span.start < gap.end);
-        overlapping.map(|gap| gap.length()).max().unwrap_or_default()
-    }
-}
-
-/// `due` has each operation's due time and, if it was `ok`, its completion time. `oks` has the
-/// times of all `ok`s and the span's end. Both are sorted.
-fn find_gaps(due: &[(Time, Time)], oks: &[Time], span: Span) -> Vec<Span> {
-    let mut gaps = Vec::new();
-    let mut next_due = 0;
-    let mut pending_until = Time::ZERO;
-    let mut last_ok = span.start;
-    for &ok in oks {
-        while let Some(&(_, done)) = due.get(next_due).filter(|(at, _)| *at <= last_ok) {
-            pending_until = pending_until.max(done);
-            next_due += 1;
-        }
-        let start = match due.get(next_due) {
-            _ if pending_until > last_ok => last_ok,
-            Some(&(at, _)) => at,
-            None => ok,
-        };
-        if ok - start >= MIN_GAP {
-            gaps.push(Span { start, end: ok });
-        }
-        last_ok = ok;
-    }
-    gaps
 }

@@ -6,12 +6,14 @@
 //! that got no answer has an infinite latency.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use base::Time;
 use history::{ErrorKind, Operation, Outcome};
 
 use crate::histogram::{self, Histogram, Latency};
+use crate::reservoir::Reservoir;
 
 /// A stretch of a run, its end excluded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,12 +39,13 @@ impl Span {
 /// The load phase cut into slices of equal length, from which windows of any multiple are put
 /// together.
 ///
-/// Takes 4 bytes an operation.
+/// Counts and the longest latency are exact. Of the other latencies it keeps `MAX_LATENCIES`, so the
+/// percentiles of a window come from a sample if the load had more.
 #[derive(Clone, Debug)]
 pub struct Series {
     span: Span,
     slice: Duration,
-    slices: Vec<Slice>,
+    slices: Arc<Vec<Slice>>,
 }
 
 /// What happened in one window.
@@ -85,6 +88,8 @@ impl Window {
 const SLICE: Duration = Duration::from_millis(50);
 /// More slices than this are not kept; they become longer instead.
 const MAX_SLICES: u64 = 200_000;
+/// The slices have equal shares of these.
+const MAX_LATENCIES: usize = 6_000_000;
 const KINDS: usize = ErrorKind::ALL.len();
 
 #[derive(Clone, Debug, Default)]
@@ -95,7 +100,7 @@ struct Slice {
     completed: u64,
     errors: [u32; KINDS],
     /// The histogram buckets of the answered operations.
-    latencies: Vec<u32>,
+    latencies: Reservoir,
     longest: u64,
 }
 
@@ -105,9 +110,19 @@ impl Series {
         let length = span.length().as_nanos() as u64;
         let slice = SLICE.max(Duration::from_nanos(length.div_ceil(MAX_SLICES)));
         let count = length.div_ceil(slice.as_nanos() as u64) as usize;
-        let mut series = Series { span, slice, slices: vec![Slice::default(); count] };
-        operations.into_iter().for_each(|operation| series.count(&operation));
-        series
+        let mut slices = vec![Slice::default(); count];
+        let capacity = MAX_LATENCIES / count.max(1);
+        let slice_nanos = slice.as_nanos() as u64;
+        let index_at = |time: Time| ((time.0 - span.start.0) / slice_nanos) as usize;
+        for operation in operations {
+            if operation.completion.outcome == Outcome::Ok && span.contains(operation.done) {
+                slices[index_at(operation.done)].completed += 1;
+            }
+            if span.contains(operation.due) {
+                slices[index_at(operation.due)].count(&operation, capacity);
+            }
+        }
+        Series { span, slice, slices: Arc::new(slices) }
     }
 
     /// The stretch that is covered.
@@ -158,10 +173,13 @@ impl Series {
     pub(crate) fn due_and_late(&self, slice: usize, limit: Option<Duration>) -> (u64, u64) {
         let slice = &self.slices[slice];
         let in_time = match limit.map(Latency::from).and_then(Latency::nanos).map(histogram::bucket_of) {
-            Some(last) => slice.latencies.iter().filter(|bucket| **bucket as usize <= last).count(),
-            None => slice.latencies.len(),
+            Some(last) => {
+                let quick = slice.latencies.weighted().filter(|(bucket, _)| *bucket as usize <= last);
+                quick.map(|(_, count)| count).sum()
+            }
+            None => slice.latencies.count(),
         };
-        (slice.total(), slice.total() - in_time as u64)
+        (slice.total(), slice.total() - in_time)
     }
 
     /// The index of an instant's slice, or one past the last for instants after the span.
@@ -191,25 +209,13 @@ impl Series {
         window.p50 = scratch.percentile(0.5);
         window.p99 = scratch.percentile(0.99);
         let longest = slices.iter().map(|slice| slice.longest).max().unwrap_or(0);
-        window.max =
-            scratch.max().map(|max| if max == Latency::Infinite { max } else { max.min(Latency::Nanos(longest)) });
+        window.max = scratch.max().map(|max| if max == Latency::Infinite { max } else { Latency::Nanos(longest) });
         window
-    }
-
-    fn count(&mut self, operation: &Operation) {
-        if operation.completion.outcome == Outcome::Ok && self.span.contains(operation.done) {
-            let index = self.slice_at(operation.done);
-            self.slices[index].completed += 1;
-        }
-        if self.span.contains(operation.due) {
-            let index = self.slice_at(operation.due);
-            self.slices[index].count(operation);
-        }
     }
 }
 
 impl Slice {
-    fn count(&mut self, operation: &Operation) {
+    fn count(&mut self, operation: &Operation, capacity: usize) {
         match operation.completion.outcome {
             Outcome::Ok => self.ok += 1,
             Outcome::Fail => self.fail += 1,
@@ -219,7 +225,7 @@ impl Slice {
             self.errors[operation.completion.error as usize] += 1;
         }
         if let Latency::Nanos(nanos) = latency(operation) {
-            self.latencies.push(histogram::bucket_of(nanos) as u32);
+            self.latencies.add(histogram::bucket_of(nanos) as u32, capacity);
             self.longest = self.longest.max(nanos);
         }
     }
@@ -233,15 +239,17 @@ impl Slice {
         window.ok += self.ok;
         window.fail += self.fail;
         window.info += self.info;
-        window.answered += self.latencies.len() as u64;
+        window.answered += self.latencies.count();
         window.completed += self.completed;
         for (kind, &count) in ErrorKind::ALL.iter().zip(&self.errors) {
             if count > 0 {
                 *window.errors.entry(*kind).or_default() += u64::from(count);
             }
         }
-        self.latencies.iter().for_each(|&bucket| histogram.record(histogram::top_of(bucket as usize)));
-        (self.latencies.len() as u64..self.total()).for_each(|_| histogram.record_infinite());
+        for (bucket, count) in self.latencies.weighted() {
+            histogram.record_many(histogram::top_of(bucket as usize), count);
+        }
+        (self.latencies.count()..self.total()).for_each(|_| histogram.record_infinite());
     }
 }
 

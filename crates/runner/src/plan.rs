@@ -28,6 +28,7 @@ mod admin;
 pub(crate) mod budgets;
 pub(crate) mod build;
 pub(crate) mod call_limits;
+mod memory;
 pub(crate) mod recovery;
 pub(crate) mod tap;
 pub(crate) mod tasks;

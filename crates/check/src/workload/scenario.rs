@@ -5,9 +5,9 @@
 //! and stock; `others` passes the operations on any other object to that object's checker.
 
 use crate::report::{Anomaly, Report};
-use history::Outcome;
 use history::event::Events;
 use history::verdicts::{AnomalyLocation, AnomalyType, Verdict};
+use history::{ErrorKind, OperationClass, Outcome};
 
 use super::{CheckError, CheckRequest, Workload};
 
@@ -35,7 +35,7 @@ pub(super) static SCENARIO: Workload = Workload {
 
 fn decide(events: &Events, model: &str, request: &CheckRequest) -> Result<Report, CheckError> {
     let steps = Step::all_from_events(events)?;
-    let mut found = unexpected(&steps);
+    let mut found = unexpected(&steps, events);
     let mut verdicts = Vec::new();
     if !steps.iter().any(|step| step.pair.outcome == Outcome::Ok) {
         verdicts.push(Verdict::unknown("no step was answered as expected, so nothing was observed"));
@@ -61,11 +61,12 @@ fn decide(events: &Events, model: &str, request: &CheckRequest) -> Result<Report
     }
     found.truncate(request.options.anomalies);
     let verdict = verdicts.into_iter().fold(Verdict::Valid, Verdict::merge);
-    Ok(Report { anomalies: found, broken, ..Report::new(CONSISTENT, verdict, steps.len()) })
+    let count = steps.len() + events.count_omitted(|_| true);
+    Ok(Report { anomalies: found, broken, ..Report::new(CONSISTENT, verdict, count) })
 }
 
 /// One anomaly for each step with unexpected responses, showing the first.
-fn unexpected(steps: &[Step]) -> Vec<Anomaly> {
+fn unexpected(steps: &[Step], events: &Events) -> Vec<Anomaly> {
     let mut groups: Vec<(&Step, &str, usize)> = Vec::new();
     for step in steps {
         let Some(mismatch) = step.wrong() else { continue };
@@ -76,6 +77,9 @@ fn unexpected(steps: &[Step]) -> Vec<Anomaly> {
     }
     let explain = |(step, mismatch, count): (&Step, &str, usize)| {
         let mut story = vec![step.describe(), mismatch.to_string()];
+        let key = step.pair.invoke.key().integer().unwrap_or(0) as u32;
+        let class = OperationClass { key, outcome: Outcome::Ok, error: ErrorKind::Unexpected };
+        let count = count + events.count_omitted(|omitted| *omitted == class);
         if count > 1 {
             story.push(format!("so it was {count} times"));
         }

@@ -153,8 +153,8 @@ impl<'a> Journal<'a> {
             seconds: plan.phases.total().as_secs_f64(),
         })?;
         let regions = plan.schedule.regions.as_ref().map(|regions| format!("regions: {regions}"));
-        let early_stop = plan.early_stop_warning();
-        for note in notes.iter().chain(&regions).chain(&plan.warnings).chain(&early_stop) {
+        let warnings = [plan.early_stop_warning(), plan.memory_warning()];
+        for note in notes.iter().chain(&regions).chain(&plan.warnings).chain(warnings.iter().flatten()) {
             self.note(note.clone())?;
         }
         Ok(())

@@ -2,13 +2,18 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Instant;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::{Duration, Instant};
 
+use check::Limit;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 /// A signal that is repeated sooner is the same request: `timeout` signals its child, and then its
 /// whole process group.
 const MIN_REPEAT_MS: u64 = 1000;
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Most histories are checked in less time, so an interrupted run usually gets its verdict.
+const CHECK_GRACE: Duration = Duration::from_secs(1);
 
 /// Whether the user wants the run to stop. A signal handler sets it, and every wait loop reads it.
 #[derive(Clone, Debug, Default)]
@@ -40,6 +45,23 @@ impl Stop {
     /// Whether the stop was requested.
     pub fn is_set(&self) -> bool {
         self.0.load(Ordering::Relaxed)
+    }
+
+    /// Does some work, and stops its checks through `limit` if they go on for a second after the stop.
+    pub(crate) fn cancelling<T>(&self, limit: &Limit, work: impl FnOnce() -> T) -> T {
+        let (running, has_ended) = mpsc::channel::<()>();
+        let watch = move || {
+            let is_running_after = |time| has_ended.recv_timeout(time) == Err(RecvTimeoutError::Timeout);
+            while !self.is_set() && is_running_after(POLL_INTERVAL) {}
+            if is_running_after(CHECK_GRACE) {
+                limit.stop("the check was interrupted; `assize check` repeats it");
+            }
+        };
+        base::thread::scope(|scope| {
+            let _running = running;
+            scope.spawn(watch);
+            work()
+        })
     }
 }
 

@@ -7,13 +7,14 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use base::{NodeNames, Time};
-use check::{Model, Options};
+use check::{Limit, Model, Options};
 use history::event::Events;
-use history::{ErrorKind, History, OpenError, Phase, agent_times};
+use history::{ErrorKind, History, OpenError, Operation, OperationSource, Phase, RecordStream, agent_times};
 use measure::{ClientStats, FaultSpan, LoopMode, Measurement, ObjectiveInputs, ResourceSample, Span, Trust};
 use report::{AgentsReport, Finding, FindingKind, RunResults, Verdict};
 use sut::{MessageRecord, MessageTrace, RunError, SentOperation};
 
+use self::error_reasons::ErrorReasons;
 use self::lost_writes::LostWrites;
 use self::outside_work::EvaluatedObjective;
 use self::steps::StepStats;
@@ -37,6 +38,8 @@ mod cut_short;
 mod default_objectives;
 mod diagram;
 mod early_stop;
+mod error_reasons;
+mod excerpt;
 mod fault_phases;
 mod findings;
 mod log_traffic;
@@ -52,12 +55,13 @@ mod steps;
 mod summary;
 mod timeline;
 
-/// Analyzes a run folder and writes `results.json`, `report.html` and `junit.xml` into it.
+/// Analyzes a run folder and writes `results.json`, `report.html` and `junit.xml` into it. A check
+/// that `limit` stops is `unknown`.
 ///
 /// # Errors
 /// If the history cannot be read or a file cannot be written.
-pub fn write_reports(registry: &Registry, folder: &Folder) -> Result<RunResults, RunError> {
-    let results = results(registry, folder)?;
+pub fn write_reports(registry: &Registry, folder: &Folder, limit: Limit) -> Result<RunResults, RunError> {
+    let results = StoredRun { limit, ..StoredRun::open(registry, folder)? }.results(None)?;
     folder.write("results.json", results.to_json().as_bytes())?;
     // A search removes the runs that pass.
     if results.exit_code == 0 && sut::memo::is_run_of_search() {
@@ -89,7 +93,8 @@ pub fn results_with(registry: &Registry, folder: &Folder, checked: &check::Repor
 /// # Errors
 /// If the history or the plan cannot be read.
 pub fn timeline_page(registry: &Registry, folder: &Folder, at: f64) -> Result<String, RunError> {
-    let run = StoredRun::open(registry, folder)?;
+    let mut run = StoredRun::open(registry, folder)?;
+    run.read_excerpt(Some(Time((at * 1e9) as u64)))?;
     let mut results = run.base_results();
     run.add_timeline(&mut results, &[], Some(at));
     Ok(results.to_timeline_html())
@@ -135,10 +140,13 @@ struct StoredRun {
     checker: HistoryChecker,
     /// The steps of scenarios, if the plan has any.
     steps: Vec<workload::StepName>,
-    /// For the checkers. The intervals of load agents are widened.
+    /// For the checkers. The intervals of load agents are widened. If there is a `stream`, this is
+    /// only an [`excerpt`] of it.
     history: History,
-    /// With load agents: the same operations with the times that were measured.
-    as_measured: Option<History>,
+    /// All operations of a long load that no check needs at once.
+    stream: Option<RecordStream>,
+    /// With load agents: all operations with the times that were measured.
+    as_measured: Option<RecordStream>,
     /// Where `history` ends, if an agent's operations are missing from then on.
     horizon: Option<Time>,
     agents: AgentsReport,
@@ -157,8 +165,10 @@ struct StoredRun {
     footprints: Vec<ResourceSample>,
     /// The system's own review of the run; empty for most systems.
     review: report::Review,
-    /// The history as events, read on first use.
+    /// `history` as events, read on first use.
     events: OnceCell<Events>,
+    /// Ends the checks early.
+    limit: Limit,
     /// Keeps the system's own node names in effect.
     _names: NodeNames,
 }
@@ -174,7 +184,9 @@ impl StoredRun {
         let checker = HistoryChecker::from_plan(&plan).for_run(folder.path());
         let steps = plan.load.generator.steps();
         let names = plan.system.use_node_names();
-        let history = if record.complete || folder.has_history() {
+        let has_history = record.complete || folder.has_history();
+        let stream = if has_history { excerpt::open_long_load(&plan, folder)? } else { None };
+        let history = if has_history && stream.is_none() {
             History::open(folder.path()).map_err(history_error)?
         } else {
             History::default()
@@ -196,7 +208,8 @@ impl StoredRun {
             checker,
             steps,
             history,
-            as_measured: agent_times::open_as_measured(folder.path()).map_err(history_error)?,
+            stream,
+            as_measured: RecordStream::open_as_measured(folder.path()).map_err(history_error)?,
             horizon: agent_times::horizon(folder.path()),
             agents: folder.read_json(AgentsReport::FILE).unwrap_or_default(),
             faults,
@@ -210,12 +223,14 @@ impl StoredRun {
             footprints,
             review,
             events: OnceCell::new(),
+            limit: Limit::default(),
             _names: names,
         };
         if !run.record.complete {
             run.excuse_early_end();
         }
         run.excuse_early_stop();
+        run.read_excerpt(None)?;
         Ok(run)
     }
 
@@ -304,12 +319,15 @@ impl StoredRun {
         let mut steps = StepStats::measure(self.timed_history(), self.span(), &self.steps);
         let sessions = self.plan.load.generator.sessions();
         if let Some(sessions) = sessions.filter(|it| (0..self.steps.len()).any(|step| it.marks_iterations(step))) {
-            steps.count_marked(&self.history, self.events()?, sessions);
+            let mut marks = steps.count_marked(self.operations(), sessions);
+            self.visit_events(&|_| true, &mut |events| marks.add(events))?;
         }
         steps.add_to(&mut results.breakdown);
         results.breakdown.servers = servers::results(&self.plan.system, self.timed_history(), self.span());
         if self.has_reasons(results.load.operations) {
-            results.breakdown.error_messages = steps::reasons(self.events()?);
+            let mut reasons = ErrorReasons::default();
+            self.visit_events(&|it| it.completion.outcome != history::Outcome::Ok, &mut |events| reasons.add(events))?;
+            results.breakdown.error_messages = reasons.most_frequent();
             results.notes.extend(results.breakdown.error_messages.iter().map(|report::ErrorCount { kind, count }| {
                 if *count == 1 { kind.clone() } else { format!("{count} times: {kind}") }
             }));
@@ -414,7 +432,9 @@ impl StoredRun {
             plan: &self.plan,
             folder: &self.folder,
             history: self.timed_history(),
+            columns: &self.history.operations,
             events: &|| self.events().ok(),
+            visit_events: &|is_wanted, visit| _ = self.visit_events(is_wanted, visit),
             span: self.span(),
             faults: &self.faults,
             metrics,
@@ -431,9 +451,26 @@ impl StoredRun {
         evidence
     }
 
-    /// The history for measurements.
-    fn timed_history(&self) -> &History {
-        self.as_measured.as_ref().unwrap_or(&self.history)
+    /// All operations, also if `history` is an excerpt.
+    fn operations(&self) -> &dyn OperationSource {
+        self.stream.as_ref().map_or(&self.history, |stream| stream)
+    }
+
+    /// The same for measurements.
+    fn timed_history(&self) -> &dyn OperationSource {
+        self.as_measured.as_ref().map_or(self.operations(), |measured| measured)
+    }
+
+    /// Visits the events of all wanted operations, and maybe of others.
+    fn visit_events(
+        &self,
+        is_wanted: &dyn Fn(&Operation) -> bool,
+        visit: &mut dyn FnMut(&Events),
+    ) -> Result<(), RunError> {
+        match &self.stream {
+            Some(stream) => stream.visit_events(is_wanted, visit).map_err(history_error),
+            None => self.events().map(visit),
+        }
     }
 
     fn agents_check(&self) -> Option<report::Check> {
@@ -475,8 +512,7 @@ impl StoredRun {
             return Ok(Vec::new());
         }
         if self.uses_registers() {
-            let interval =
-                |it: &history::Operation| [it.sent.0, if it.done == Time::MAX { it.sent.0 } else { it.done.0 }];
+            let interval = |it: &Operation| [it.sent.0, if it.done == Time::MAX { it.sent.0 } else { it.done.0 }];
             let times = |anomaly: &check::Anomaly| anomaly.operations.iter().flat_map(interval).collect::<Vec<u64>>();
             let describe = |anomaly: &check::Anomaly| {
                 let sent = anomaly.operations.iter().map(|it| (it.sent, it.process.0.to_string()));
@@ -518,7 +554,7 @@ impl StoredRun {
         let Some(anomaly) = check.anomalies.first().filter(|_| self.folder.file(MessageRecord::FILE).exists()) else {
             return Ok(Vec::new());
         };
-        let register_operation = |it: &history::Operation| (it.sent, it.node.to_string());
+        let register_operation = |it: &Operation| (it.sent, it.node.to_string());
         if !anomaly.operations.is_empty() {
             return Ok(anomaly.operations.iter().map(register_operation).collect());
         }
@@ -547,7 +583,7 @@ impl StoredRun {
 
     fn check(&self, model: &str) -> Result<CheckedModel, RunError> {
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
-        let options = Options { threads, recheck: true, ..Options::default() };
+        let options = Options { threads, recheck: true, limit: self.limit.clone(), ..Options::default() };
         let start = Instant::now();
         let report = if self.uses_registers() {
             self.checker.check(&self.history, Model::find(model).unwrap_or(&check::LINEARIZABLE), &options)
@@ -594,10 +630,10 @@ impl StoredRun {
         if result.standing != measure::ObjectiveStatus::Missed {
             return result;
         }
-        let credential = FixedCredential::find(&self.plan, &self.faults, &self.history);
+        let credential = FixedCredential::find(&self.plan, &self.faults, self.operations());
         let refused = credential.map(|it| it.refused_kinds(|| self.events().ok())).unwrap_or_default();
         let has_failed_since = |since: &Time| {
-            let mut later = self.history.iter().filter(|it| it.phase == Phase::Load && it.sent >= *since);
+            let mut later = self.operations().sent().filter(|it| it.phase == Phase::Load && it.sent >= *since);
             later.any(|operation| operation.completion.error == ErrorKind::Other)
         };
         if !refused.values().any(has_failed_since) {

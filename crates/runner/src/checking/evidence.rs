@@ -21,7 +21,7 @@
 
 use base::{NodeId, Time};
 use history::event::Events;
-use history::{AdminAction, History, Operation, Phase};
+use history::{AdminAction, Columns, Operation, OperationSource, Phase};
 use measure::Span;
 use report::{Check, EvidenceLine, Finding, FindingKind};
 
@@ -49,13 +49,19 @@ mod under_load;
 mod unreadable_keys;
 mod unused_services;
 
+pub(crate) type EventVisit<'a> = dyn Fn(&dyn Fn(&Operation) -> bool, &mut dyn FnMut(&Events)) + 'a;
+
 /// The parts of a finished run that evidence is drawn from.
 pub(crate) struct EvidenceSource<'a> {
     pub plan: &'a RunPlan,
     pub folder: &'a Folder,
-    pub history: &'a History,
-    /// The same operations with their values and error texts. Reads the history again.
+    pub history: &'a dyn OperationSource,
+    /// The same operations, or of a long load an excerpt.
+    pub columns: &'a Columns,
+    /// Those with their values and error texts. Reads the history again.
     pub events: &'a dyn Fn() -> Option<&'a Events>,
+    /// Visits the events of all operations that pass a filter, and maybe of others.
+    pub visit_events: &'a EventVisit<'a>,
     /// The load phase.
     pub span: Span,
     pub faults: &'a [FaultRecord],
@@ -106,7 +112,7 @@ impl Evidence {
 impl EvidenceSource<'_> {
     /// The operations of the load phase that were sent.
     fn load(&self) -> impl Iterator<Item = Operation> {
-        self.history.iter().filter(|operation| operation.phase == Phase::Load)
+        self.history.sent().filter(|operation| operation.phase == Phase::Load)
     }
 
     fn first_fault(&self) -> Time {

@@ -61,7 +61,7 @@ impl RunPlan {
 }
 
 /// `None` if a faster system would get more operations, without a limit.
-fn most_operations(plan: &RunPlan) -> Option<u64> {
+pub(super) fn most_operations(plan: &RunPlan) -> Option<u64> {
     let length = plan.phases.load;
     let Some(sessions) = plan.load.generator.sessions() else {
         // The rest of a burst is due with its first operation.

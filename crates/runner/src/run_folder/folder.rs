@@ -170,8 +170,7 @@ impl Folder {
 
     /// If operations were recorded before a run failed, a hint that they can still be checked.
     pub fn salvage(&self) -> Option<String> {
-        let recorded = history::History::open(&self.path).ok().filter(|history| !history.is_empty())?;
-        let count = recorded.len();
+        let count = Some(history::RecordStream::open(&self.path).ok()?.sent_count()).filter(|count| *count > 0)?;
         let path = short_path(&self.path);
         Some(format!(
             "the {count} operations recorded until then are intact, in {path}; check them with: assize check {}",

@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use check::Limit;
 use report::RunResults;
 use sut::RunError;
 
@@ -73,26 +74,31 @@ pub fn execute_on(
     emit: &mut dyn FnMut(&Event),
 ) -> Result<RunResults, RunError> {
     let _names = request.plan.system.use_node_names();
-    let (mut journal, outcome) = run_backend(backend, request, emit)?;
+    let stop = request.stop;
+    let (mut journal, mut outcome) = run_backend(backend, request, emit)?;
     let folder = journal.folder().clone();
     let saved = journal.save(outcome.as_ref().err());
     let is_interrupted = matches!(outcome, Err(RunError::Interrupted { .. }));
     let has_reports = outcome.is_ok() || is_interrupted || folder.salvage().is_some();
-    let analyzed = saved.and_then(|()| has_reports.then(|| analyze(registry, &mut journal)).transpose());
+    let limit = Limit::new();
+    let analyzed = saved.and_then(|()| has_reports.then(|| analyze(registry, &mut journal, stop, &limit)).transpose());
     folder.close();
     if let (Ok(Some(results)), true) = (&analyzed, outcome.is_ok() || is_interrupted) {
         let verdict = results.verdict.name().into();
         let exit_code = results.exit_code;
         journal.emit(Event::Finished { verdict, exit_code, folder: results.info.folder.clone() })?;
     }
+    if outcome.is_ok() && limit.exceeded().is_some() {
+        outcome = Err(RunError::Interrupted { folder: folder.path().display().to_string() });
+    }
     // The error that ended the run takes precedence over an error in saving it.
     let results = outcome.and(analyzed).map_err(|error| with_salvage(error, &folder))?;
     Ok(results.expect("a run without an error has its reports"))
 }
 
-fn analyze(registry: &Registry, journal: &mut Journal<'_>) -> Result<RunResults, RunError> {
+fn analyze(registry: &Registry, journal: &mut Journal<'_>, stop: &Stop, limit: &Limit) -> Result<RunResults, RunError> {
     journal.phase("check")?;
-    let results = analysis::write_reports(registry, journal.folder())?;
+    let results = stop.cancelling(limit, || analysis::write_reports(registry, journal.folder(), limit.clone()))?;
     if results.verdict == report::Verdict::Valid {
         journal.folder().remove_data();
     }

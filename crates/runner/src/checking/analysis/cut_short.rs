@@ -17,7 +17,7 @@ const REASON: &str = "the run did not finish";
 impl StoredRun {
     /// Adjusts the record, so that the early end does not count against the system.
     pub(super) fn excuse_early_end(&mut self) {
-        let load = self.timed_history().iter().filter(|operation| operation.phase == Phase::Load);
+        let load = self.timed_history().sent().filter(|operation| operation.phase == Phase::Load);
         let last_due = load.map(|operation| operation.due).max().unwrap_or_default();
         let lasted = last_due.since(self.load_start()).as_nanos() as u64 + 1;
         self.record.load_length_ns = self.record.load_length_ns.min(lasted);

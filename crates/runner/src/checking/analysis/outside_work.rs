@@ -82,7 +82,7 @@ impl StoredRun {
 
     /// The measured operations that were due in a span.
     pub(super) fn due_in(&self, span: Span) -> impl Iterator<Item = Operation> {
-        let all = self.timed_history().iter().chain(self.timed_history().never_sent.iter());
+        let all = self.timed_history().all();
         all.filter(move |operation| operation.phase != Phase::Final && span.contains(operation.due))
     }
 }

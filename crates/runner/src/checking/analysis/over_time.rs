@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use base::ProcessId;
 use history::{ErrorKind, Operation, Outcome, Phase};
-use measure::Objective;
+use measure::{Objective, Reservoir};
 use report::{LoadOverTime, Micros, ObjectiveOverTime, ObjectiveUnit, StepOverTime};
 
 use super::StoredRun;
@@ -14,6 +14,10 @@ use crate::checking::operation_tally::step_label;
 
 const MAX_WINDOWS: f64 = 60.0;
 const MAX_STEPS: usize = 200;
+/// The windows have equal shares of so many latencies, but at least `MIN_LATENCIES`. Beyond its share,
+/// the percentiles of a window come from a sample.
+const MAX_LATENCIES: usize = 4_000_000;
+const MIN_LATENCIES: usize = 2_000;
 
 /// Equal windows that cover the load phase. Times are seconds.
 #[derive(Clone, Copy)]
@@ -27,7 +31,7 @@ struct Windows {
 #[derive(Clone, Default)]
 struct WindowRequests {
     /// Of the answered ones, in microseconds.
-    latencies: Vec<f32>,
+    latencies: Reservoir,
     ok: u64,
     unanswered: u64,
     wrong_answers: u64,
@@ -45,16 +49,17 @@ impl StoredRun {
         let windows = Windows { start: self.span().start.seconds(), length: seconds / count as f64, count };
         let mut all = vec![WindowRequests::default(); count];
         let mut by_step = BTreeMap::<u32, Vec<WindowRequests>>::new();
-        let history = self.timed_history();
-        for operation in history.iter().chain(history.never_sent.iter()).filter(|it| it.phase == Phase::Load) {
+        let capacity = MIN_LATENCIES.max(MAX_LATENCIES / count / (self.steps.len() + 1));
+        for operation in self.timed_history().all().filter(|it| it.phase == Phase::Load) {
             let Some(index) = windows.index_of(operation.due.seconds()) else { continue };
-            all[index].add(&operation);
+            all[index].add(&operation, capacity);
             let key = operation.request.key;
             if (key as usize) < self.steps.len() {
-                by_step.entry(key).or_insert_with(|| vec![WindowRequests::default(); count])[index].add(&operation);
+                by_step.entry(key).or_insert_with(|| vec![WindowRequests::default(); count])[index]
+                    .add(&operation, capacity);
             }
         }
-        by_step.values_mut().flatten().chain(&mut all).for_each(|it| it.latencies.sort_unstable_by(f32::total_cmp));
+        by_step.values_mut().flatten().chain(&mut all).for_each(|it| it.latencies.sort());
 
         let mut over_time = LoadOverTime {
             window_seconds: (windows.length * 1e9).round() / 1e9,
@@ -80,7 +85,7 @@ impl StoredRun {
         let mut seconds = vec![0.0; windows.count];
         // The end of each user's last request, if its scenario goes on.
         let mut pausing = BTreeMap::<ProcessId, f64>::new();
-        for operation in self.timed_history().iter().filter(|it| it.phase != Phase::Final) {
+        for operation in self.timed_history().sent().filter(|it| it.phase != Phase::Final) {
             let key = operation.request.key;
             let Some(keys) = scenarios.iter().find(|keys| keys.contains(&key)) else { continue };
             let due = operation.due.seconds();
@@ -127,11 +132,12 @@ impl Windows {
 }
 
 impl WindowRequests {
-    fn add(&mut self, operation: &Operation) {
+    fn add(&mut self, operation: &Operation, capacity: usize) {
         let completion = operation.completion;
         let is_wrong = completion.error == ErrorKind::Unexpected;
         if completion.is_answer() {
-            self.latencies.push((operation.done - operation.due).as_secs_f32() * 1e6);
+            let micros = (operation.done - operation.due).as_secs_f32() * 1e6;
+            self.latencies.add(micros.round() as u32, capacity);
             self.ok += u64::from(completion.outcome == Outcome::Ok);
             self.wrong_answers += u64::from(is_wrong);
         } else {
@@ -143,20 +149,20 @@ impl WindowRequests {
     }
 
     fn count(&self) -> u64 {
-        self.latencies.len() as u64 + self.unanswered
+        self.latencies.count() + self.unanswered
     }
 
     /// Among so many requests, of which those without an answer are the slowest. `None` if it is one of them.
     fn percentile(&self, quantile: f64, count: u64) -> Option<f64> {
-        let rank = (quantile * count as f64).ceil() as usize;
-        self.latencies.get(rank.saturating_sub(1)).map(|micros| f64::from(micros.round()))
+        let rank = (quantile * count as f64).ceil() as u64;
+        self.latencies.get(rank.saturating_sub(1)).map(f64::from)
     }
 }
 
 fn step(name: String, windows: &[WindowRequests]) -> StepOverTime {
     let counts = |count: fn(&WindowRequests) -> u64| windows.iter().map(count).collect();
     let answered = |quantile: f64| {
-        windows.iter().map(|it| it.percentile(quantile, it.latencies.len() as u64).map(Micros::Finite)).collect()
+        windows.iter().map(|it| it.percentile(quantile, it.latencies.count()).map(Micros::Finite)).collect()
     };
     StepOverTime {
         name,

@@ -1,14 +1,14 @@
 //! Reports the results of a run by server.
 
 use base::{NodeId, Seed};
-use history::History;
+use history::OperationSource;
 use measure::{Span, StepMetrics};
 use report::ServerResults;
 use sut::{Launch, Layout, Site, System};
 
 /// The results by server; none if all operations went to one.
-pub(super) fn results(system: &System, history: &History, span: Span) -> Vec<ServerResults> {
-    let servers = measure::servers(history.iter(), span);
+pub(super) fn results(system: &System, history: &dyn OperationSource, span: Span) -> Vec<ServerResults> {
+    let servers = measure::servers(history.sent(), span);
     if servers.len() < 2 {
         return Vec::new();
     }

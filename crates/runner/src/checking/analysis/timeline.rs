@@ -75,7 +75,8 @@ impl StoredRun {
             let is_kept = |(index, row): &(usize, TimelineRow)| chosen.contains(index) || !row.problems.is_empty();
             rows.extend(all.into_iter().enumerate().filter(is_kept).map(|(_, row)| row));
         }
-        timeline.omitted = (total - rows.len()) as u64;
+        let outside_excerpt = self.stream.as_ref().map_or(0, |stream| stream.sent_count() - self.history.len());
+        timeline.omitted = (total + outside_excerpt - rows.len()) as u64;
         rows.extend(self.control_rows(&results.performance.leaders));
         rows.iter_mut().for_each(|row| (row.text, row.key) = (shortened(&row.text), shortened(&row.key)));
         rows.sort_by(|a, b| a.span.0.total_cmp(&b.span.0));

@@ -60,14 +60,16 @@ pub(crate) fn malformed_registers(columns: &Columns) -> Option<String> {
 
 /// Which nodes gave malformed answers about other objects, followed by the first such answer.
 pub(crate) fn malformed_objects(events: &Events) -> Option<String> {
+    const MALFORMED: [ErrorKind; 2] = [ErrorKind::Malformed, ErrorKind::ForeignValue];
     fn detail<'e>(operation: &EventPair<'e>) -> Option<&'e str> {
-        [ErrorKind::Malformed, ErrorKind::ForeignValue].into_iter().find_map(|kind| error_text(operation.error(), kind))
+        MALFORMED.into_iter().find_map(|kind| error_text(operation.error(), kind))
     }
     let malformed: Vec<EventPair<'_>> =
         events.operations().ok()?.iter().filter(|operation| detail(operation).is_some()).collect();
     let first = detail(malformed.first()?)?;
     let nodes: BTreeSet<&str> = malformed.iter().filter_map(node).collect();
-    let start = not_understood(malformed.len(), &Vec::from_iter(nodes).join(", "));
+    let omitted = events.count_omitted(|class| MALFORMED.contains(&class.error));
+    let start = not_understood(malformed.len() + omitted, &Vec::from_iter(nodes).join(", "));
     Some(if first.is_empty() { start } else { format!("{start}: {first}") })
 }
 

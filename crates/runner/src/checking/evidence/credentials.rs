@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use base::Time;
 use history::event::{EventPair, Events};
-use history::{ErrorKind, History};
+use history::{ErrorKind, OperationSource};
 use sut::InitOutput;
 
 use crate::checking::operation_tally::{OperationKind, is_success};
@@ -20,13 +20,13 @@ pub(crate) struct FixedCredential<'a> {
     /// Whether a login at the start of the run has given it.
     is_from_login: bool,
     faults: &'a [FaultRecord],
-    history: &'a History,
+    history: &'a dyn OperationSource,
     has_steps: bool,
 }
 
 impl<'a> FixedCredential<'a> {
     /// `None` if the clients have none. A stored plan has variables in place of written-out secrets.
-    pub fn find(plan: &RunPlan, faults: &'a [FaultRecord], history: &'a History) -> Option<Self> {
+    pub fn find(plan: &RunPlan, faults: &'a [FaultRecord], history: &'a dyn OperationSource) -> Option<Self> {
         let mut texts = plan.settings.texts();
         texts.retain(|(path, _)| path.starts_with("client.") || path.starts_with("workload."));
         let uses = |prefix: &str| texts.iter().any(|(_, text)| text.contains(prefix));
@@ -53,7 +53,7 @@ impl<'a> FixedCredential<'a> {
     pub fn refused_kinds<'e>(&self, events: impl Fn() -> Option<&'e Events>) -> BTreeMap<OperationKind, Time> {
         let mut last_successes = BTreeMap::new();
         let mut last_errors = BTreeMap::new();
-        for operation in self.history.iter() {
+        for operation in self.history.sent() {
             let kind = OperationKind::from_request(&operation.request, self.has_steps);
             if is_success(&operation.completion) {
                 last_successes.insert(kind, operation.done);
@@ -71,7 +71,7 @@ impl<'a> FixedCredential<'a> {
 
     /// Whether a fault was in force between a success and the next error response.
     fn is_followed_by_fault(&self, success: Time) -> bool {
-        let next = self.history.iter().find(|it| it.sent >= success && it.completion.error == ErrorKind::Other);
+        let next = self.history.sent().find(|it| it.sent >= success && it.completion.error == ErrorKind::Other);
         let refused = next.map_or(Time::MAX, |operation| operation.sent);
         let mut faults = self.faults.iter().filter(|fault| fault.has_begun());
         faults.any(|fault| success <= Time(fault.end_ns) && Time(fault.start_ns) <= refused)

@@ -25,7 +25,7 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
         return;
     }
     let has_failover = |fault| {
-        leader_changed(fault, run.faults, &run.metrics.leaders) || writes_moved(fault, run.faults, run.history.iter())
+        leader_changed(fault, run.faults, &run.metrics.leaders) || writes_moved(fault, run.faults, run.history.sent())
     };
     let finding = |fault: &FaultRecord| {
         Finding::new(FindingKind::NoFailover)
@@ -43,7 +43,7 @@ pub(super) fn has_changed_role(run: &EvidenceSource<'_>, node: NodeId) -> bool {
     let info = run.plan.system.info();
     let named = |name: &str| NodeId::all(info.nodes).find(|node| node.to_string() == name);
     let elected = run.metrics.leaders.iter().filter_map(|leader| Some((Time(leader.at_ns), named(&leader.node)?)));
-    let writes = run.history.iter().filter(|it| it.request.function.is_mutation() && is_success(&it.completion));
+    let writes = run.history.sent().filter(|it| it.request.function.is_mutation() && is_success(&it.completion));
     let settings = run.plan.settings.values();
     let probe_of = |node: NodeId| {
         let own = format!("system.roles.{}.ready", info.role_of(node).map_or("", |role| &role.name));

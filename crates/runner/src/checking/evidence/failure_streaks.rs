@@ -57,7 +57,7 @@ fn is_excused(run: &EvidenceSource<'_>, kind: OperationKind, streak: &FailureStr
 
 fn began_with_fault(run: &EvidenceSource<'_>, streak: &FailureStreak) -> bool {
     let step = streak.last.request.key;
-    let mut later = run.history.iter().filter(|it| it.request.key == step && it.sent >= streak.since);
+    let mut later = run.history.sent().filter(|it| it.request.key == step && it.sent >= streak.since);
     let first = later.find(|operation| operation.completion.error == ErrorKind::Other).unwrap_or(streak.last);
     run.faults.iter().any(|fault| streak.since <= Time(fault.end_ns) && Time(fault.start_ns) <= first.sent)
 }
@@ -65,7 +65,7 @@ fn began_with_fault(run: &EvidenceSource<'_>, streak: &FailureStreak) -> bool {
 fn final_streaks(run: &EvidenceSource<'_>, has_steps: bool) -> BTreeMap<OperationKind, FailureStreak> {
     let settled = run.faults.iter().map(|fault| Time(fault.end_ns) + run.plan.phases.settle).max();
     let mut streaks = BTreeMap::new();
-    for operation in run.history.iter() {
+    for operation in run.history.sent() {
         let kind = OperationKind::from_request(&operation.request, has_steps);
         if operation.completion.is_answer() {
             streaks.insert(kind, FailureStreak { since: operation.done, failures: 0, last: operation });

@@ -75,7 +75,7 @@ fn has_standby(run: &EvidenceSource<'_>) -> bool {
     let first_fault = run.first_fault();
     let mut refused = BTreeSet::new();
     let mut served = BTreeSet::new();
-    let early = run.history.iter().filter(|operation| operation.phase != Phase::Final && operation.sent < first_fault);
+    let early = run.history.sent().filter(|operation| operation.phase != Phase::Final && operation.sent < first_fault);
     for read in early.filter(|operation| !operation.request.function.is_mutation()) {
         if read.completion.outcome == Outcome::Ok {
             served.insert(read.node);

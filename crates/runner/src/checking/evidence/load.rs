@@ -46,10 +46,10 @@ fn too_few_clients(run: &EvidenceSource<'_>) -> Option<String> {
     let lateness = Duration::from_nanos(run.metrics.lateness.max().and_then(Latency::nanos).unwrap_or(0));
     let first_fault = run.first_fault();
     let is_counted = |operation: &Operation| operation.phase == Phase::Load && operation.sent < first_fault;
-    let dropped = run.history.never_sent.iter().filter(is_counted).count() as u64;
+    let dropped = run.history.never_sent().filter(is_counted).count() as u64;
     let mut due = dropped;
     let mut waited = dropped;
-    for operation in run.history.iter().filter(is_counted) {
+    for operation in run.history.sent().filter(is_counted) {
         due += 1;
         waited += u64::from(operation.sent.since(operation.due) > MIN_WAIT + lateness);
     }
@@ -68,7 +68,7 @@ fn too_few_clients(run: &EvidenceSource<'_>) -> Option<String> {
 
 fn measured_inserts(run: &EvidenceSource<'_>) -> Option<String> {
     let inserts = Some(run.plan.load.generator.preload()).filter(|inserts| *inserts > 0)?;
-    let all = run.history.iter().chain(run.history.never_sent.iter());
+    let all = run.history.all();
     let in_warmup = all.filter(|operation| operation.phase == Phase::Warmup).count() as u64;
     (in_warmup < inserts).then(|| {
         format!(

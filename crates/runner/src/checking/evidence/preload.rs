@@ -25,7 +25,7 @@ fn damage(run: &EvidenceSource<'_>, record: &PreloadRecord) -> Option<Finding> {
     let count = record.damaged.len() as u64;
     let is_total = count == record.reads.reads;
     // The plan may look for values in the wrong place.
-    if is_total && run.history.iter().all(|operation| operation.completion.result == NIL) {
+    if is_total && run.history.sent().all(|operation| operation.completion.result == NIL) {
         return Some(undecided(record, count, first));
     }
     let may_be_restored = run.plan.settings.has("virtual.saved_start");

@@ -41,7 +41,7 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
         findings.extend(failure_streaks::finding(run));
     }
     if !matches!(run.plan.system.info().launch, Launch::Attached(_)) {
-        findings.extend(answers::unreachable_nodes(run.history.iter().map(|it| it.completion.error)));
+        findings.extend(answers::unreachable_nodes(run.history.sent().map(|it| it.completion.error)));
     }
     if let Some(why) = run.unfinished_action().filter(|_| findings.iter().any(Finding::is_failure)) {
         findings = vec![Finding::new(FindingKind::RecoveryNotShown).with_detail(why)];
@@ -109,7 +109,7 @@ fn failed_scenarios(run: &EvidenceSource<'_>, end: &EndRecord) -> Vec<Finding> {
 /// Why a node need not be ready at the end. A probe may hold only for the first start, or for a role.
 fn readiness_excuse(run: &EvidenceSource<'_>, end: &EndRecord, node: NodeId) -> Option<&'static str> {
     let healed = run.faults.iter().map(|fault| Time(fault.end_ns)).max().unwrap_or(Time::ZERO);
-    let mut successes = run.history.iter().filter(|operation| is_success(&operation.completion));
+    let mut successes = run.history.sent().filter(|operation| is_success(&operation.completion));
     if !run.plan.checks.recovery.every_node && end.unready.len() < run.plan.system.nodes() {
         Some("`recovery.nodes` is `any`")
     } else if successes.any(|operation| operation.node == node && operation.sent >= healed) {
@@ -161,7 +161,7 @@ fn with_last_success(finding: Finding, field: &str, name: &str, since: Option<Ti
 }
 
 fn last_success_of_step(run: &EvidenceSource<'_>, probe: &StepProbeRecord) -> Time {
-    let of_step = run.history.iter().filter(|operation| operation.request.key as usize == probe.step);
+    let of_step = run.history.sent().filter(|operation| operation.request.key as usize == probe.step);
     let of_step = of_step.filter(|operation| probe.node.is_none_or(|node| node == operation.node.0));
     let succeeded = of_step.filter(|it| is_success(&it.completion) && !is_pending_poll(&it.completion));
     succeeded.map(|operation| operation.done).max().unwrap_or(Time::ZERO)
@@ -207,6 +207,6 @@ fn last_success(run: &EvidenceSource<'_>, probe: &ProbeRecord) -> Option<Time> {
             .max()
             .map(Time);
     }
-    let same_function = run.history.iter().filter(|operation| operation.request.function == function);
+    let same_function = run.history.sent().filter(|operation| operation.request.function == function);
     same_function.filter(|operation| operation.completion.outcome == Outcome::Ok).map(|operation| operation.done).max()
 }

@@ -34,7 +34,7 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     let is_scheduled = |step| run.plan.load.generator.sessions().is_none_or(|sessions| sessions.schedules_step(step));
     let schedule =
         |step| run.plan.load.generator.sessions().map(|sessions| sessions.schedule(step)).unwrap_or_default();
-    for operation in run.history.iter() {
+    for operation in run.history.sent() {
         let step = operation.request.key as usize;
         let Some(counts) = counts.get_mut(step) else { continue };
         if operation.phase != Phase::Load && !schedule(step).is_once {
@@ -94,13 +94,13 @@ fn token_has_expired(run: &EvidenceSource<'_>, step: usize) -> bool {
 /// that is sent after its heal is answered.
 fn faults_explain_failures(run: &EvidenceSource<'_>, step: usize) -> bool {
     let recovered = |healed: Time| {
-        let answered = run.history.iter().find(|it| it.sent >= healed && it.completion.is_answer());
+        let answered = run.history.sent().find(|it| it.sent >= healed && it.completion.is_answer());
         answered.map_or(Time::MAX, |operation| operation.done)
     };
     let faults = run.faults.iter().filter(|fault| fault.has_begun());
     let outages = Vec::from_iter(faults.map(|fault| Time(fault.start_ns)..recovered(Time(fault.end_ns))));
     let mut failures_after_fault = 0;
-    for attempt in run.history.iter().filter(|it| it.request.key as usize == step) {
+    for attempt in run.history.sent().filter(|it| it.request.key as usize == step) {
         if is_success(&attempt.completion) {
             continue;
         }

@@ -19,7 +19,7 @@ const MAX_GAP: Duration = Duration::from_secs(1);
 
 pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     // A run at rate 0 watches what the nodes do by themselves.
-    if run.faults.is_empty() || (run.history.is_empty() && run.plan.tests().is_empty()) {
+    if run.faults.is_empty() || (run.history.sent().next().is_none() && run.plan.tests().is_empty()) {
         return;
     }
     let work = WorkTimes::from_run(run);
@@ -83,7 +83,7 @@ impl WorkTimes {
             last_read: if compares_data { Time::MAX } else { Time::ZERO },
             last_test: test_ends.max().unwrap_or(Time::ZERO),
         };
-        for operation in run.history.iter() {
+        for operation in run.history.sent() {
             let function = operation.request.function;
             if function.is_mutation() && operation.completion.outcome == Outcome::Ok {
                 work.first_write = work.first_write.min(operation.sent);

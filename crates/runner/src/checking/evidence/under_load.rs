@@ -2,40 +2,31 @@
 //! it again within `recovery.timeout` of a heal. The probes at the end cannot show that, because a
 //! system that retries keep overloaded works again once the load has stopped.
 //!
-//! This file chooses the requests to compare, and [`service`] compares them.
+//! This file chooses the periods to compare, [`samples`] collects their requests, and [`service`] compares them.
 
-use std::cell::LazyCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base::{NodeId, Time};
-use history::event::EventPair;
-use history::{ErrorKind, Operation, Phase};
+use history::Operation;
 use measure::Span;
 use measure::recovery::HOLD;
 use report::{Finding, FindingKind};
 use workload::{LoadShape, Profile, Shape};
 
-use self::service::{Baseline, RequestOutcome, RequestSample, Shortfall};
+use self::samples::{RequestGroup, Sampler};
+use self::service::{Baseline, Shortfall};
 use super::EvidenceSource;
 use crate::checking::operation_tally::{FaultPeriod, OperationKind, step_label};
 use crate::plan::RunPlan;
-use crate::run_folder::error_response::ErrorResponse;
 
+mod samples;
 mod service;
 
 /// How much of the time before the first fault shows the usual service.
 const BASELINE_LENGTH: Duration = Duration::from_secs(10);
-
-/// Requests that must recover by themselves, so that the others cannot hide their failures.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum RequestGroup {
-    All,
-    Kind(OperationKind),
-    Node(NodeId),
-}
-
-type GroupSamples = BTreeMap<RequestGroup, Vec<RequestSample>>;
+/// How much of the time after a deadline shows whether the system is catching up.
+const MAX_LATE_LENGTH: Duration = Duration::from_secs(120);
 
 pub(super) fn finding(run: &EvidenceSource<'_>) -> Option<Finding> {
     let faults = FaultPeriod::from_faults(run.faults)?;
@@ -44,10 +35,17 @@ pub(super) fn finding(run: &EvidenceSource<'_>) -> Option<Finding> {
     if periods.is_empty() || has_lost_nodes || run.disk_was_full() {
         return None;
     }
-    let baselines = baselines(run, faults.start)?;
+    let judged = |period: &Span| {
+        let end = period.start + run.plan.checks.recovery.timeout + MAX_LATE_LENGTH;
+        Span { start: period.start, end: period.end.min(end) }
+    };
+    let before_faults = Span { start: earlier(faults.start, BASELINE_LENGTH), end: faults.start };
+    let spans = Vec::from_iter([before_faults].into_iter().chain(periods.iter().map(judged)));
+    let mut sampler = Sampler::new(run, &spans);
+    let baselines = baselines(run, &mut sampler, before_faults)?;
     periods.into_iter().find_map(|period| {
         let deadline = period.start + run.plan.checks.recovery.timeout;
-        let groups = samples(run, |operation| period.contains(operation.due));
+        let groups = sampler.take(judged(&period), |_| true);
         let shortfall = |group: &RequestGroup| baselines.get(group)?.shortfall(&groups[group], deadline);
         let mut nodes = groups.keys().filter(|group| matches!(group, RequestGroup::Node(_)));
         if !run.plan.checks.recovery.every_node && nodes.any(|node| shortfall(node).is_none()) {
@@ -57,7 +55,7 @@ pub(super) fn finding(run: &EvidenceSource<'_>) -> Option<Finding> {
     })
 }
 
-/// The periods of load without a fault that are long enough to judge.
+/// The periods of load without a fault that are long enough to judge, in order.
 fn periods_after_heals(run: &EvidenceSource<'_>) -> Vec<Span> {
     let faults = || run.faults.iter().filter(|fault| fault.has_begun());
     let periods = faults().map(|fault| {
@@ -66,18 +64,27 @@ fn periods_after_heals(run: &EvidenceSource<'_>) -> Vec<Span> {
         let end = next.map_or(run.span.end, |next| earlier(next, run.plan.load.client.timeout).min(run.span.end));
         Span { start: Time(fault.end_ns), end }
     });
-    periods.filter(|period| period.start + run.plan.checks.recovery.timeout + HOLD <= period.end).collect()
+    let is_long = |period: &Span| period.start + run.plan.checks.recovery.timeout + HOLD <= period.end;
+    let mut periods = Vec::from_iter(periods.filter(is_long));
+    periods.sort_by_key(|period| period.start);
+    periods.dedup();
+    periods
 }
 
 /// `None` unless the system has kept up with the full load before the first fault.
-fn baselines(run: &EvidenceSource<'_>, first_fault: Time) -> Option<BTreeMap<RequestGroup, Baseline>> {
+fn baselines(
+    run: &EvidenceSource<'_>,
+    sampler: &mut Sampler<'_, '_>,
+    before_faults: Span,
+) -> Option<BTreeMap<RequestGroup, Baseline>> {
+    let first_fault = before_faults.end;
     let rise = end_of_rise(run.plan)?;
     let full_load = if rise.is_zero() { Time::ZERO } else { run.span.start + rise };
-    let start = full_load.max(earlier(first_fault, BASELINE_LENGTH));
+    let start = full_load.max(before_faults.start);
     // An unknown outcome has no end. It counts if a later request has ended before the fault.
-    let last_sent = run.history.iter().filter(|it| it.done < first_fault).map(|it| it.sent).max()?;
+    let last_sent = run.history.sent().filter(|it| it.done < first_fault).map(|it| it.sent).max()?;
     let has_ended = |it: &Operation| it.done < first_fault || (it.done == Time::MAX && it.sent <= last_sent);
-    let groups = samples(run, |operation| operation.due >= start && has_ended(operation));
+    let groups = sampler.take(Span { start, end: first_fault }, has_ended);
     // Quick requests would hide the growing queue of the slow ones.
     if groups.values().any(|samples| service::is_falling_behind(samples)) {
         return None;
@@ -116,46 +123,6 @@ fn end_of_profile_rise(profile: &Profile, shape: &LoadShape) -> Option<Duration>
         }
         Shape::Sine { .. } | Shape::Listed(_) => None,
     }
-}
-
-fn samples(run: &EvidenceSource<'_>, is_wanted: impl Fn(&Operation) -> bool) -> GroupSamples {
-    let has_steps = !run.plan.load.generator.steps().is_empty();
-    let all = run.history.iter().chain(run.history.never_sent.iter());
-    let server_errors = LazyCell::new(|| server_errors(run).unwrap_or_default());
-    let is_rejected = |it: &Operation| has_steps && !server_errors.contains(&(it.sent, it.process.0));
-    let mut groups = GroupSamples::new();
-    for operation in all.filter(|operation| operation.phase != Phase::Final && is_wanted(operation)) {
-        let sample = RequestSample {
-            due: operation.due,
-            latency: operation.done.since(operation.due),
-            outcome: outcome(&operation, is_rejected),
-        };
-        let kind = RequestGroup::Kind(OperationKind::from_request(&operation.request, has_steps));
-        let node = (!operation.was_never_sent()).then_some(RequestGroup::Node(operation.node));
-        for group in [RequestGroup::All, kind].into_iter().chain(node) {
-            groups.entry(group).or_default().push(sample);
-        }
-    }
-    groups.values_mut().for_each(|samples| samples.sort_by_key(|sample| sample.due));
-    groups
-}
-
-fn outcome(operation: &Operation, is_rejected: impl Fn(&Operation) -> bool) -> RequestOutcome {
-    match operation.completion.error {
-        _ if operation.completion.is_answer() => RequestOutcome::Answered,
-        ErrorKind::Timeout | ErrorKind::NeverSent | ErrorKind::Abandoned => RequestOutcome::TimedOut,
-        ErrorKind::Other if is_rejected(operation) => RequestOutcome::Rejected,
-        _ => RequestOutcome::Failed,
-    }
-}
-
-/// The time and the process of each step that got a status from 500 on.
-fn server_errors(run: &EvidenceSource<'_>) -> Option<BTreeSet<(Time, u32)>> {
-    let server_error = |step: EventPair<'_>| {
-        let status = ErrorResponse::from_event(&step.complete?)?.status;
-        (status >= 500).then_some((Time(step.invoke.time()?), step.invoke.process()?))
-    };
-    Some((run.events)()?.operations().ok()?.iter().filter_map(server_error).collect())
 }
 
 fn describe(run: &EvidenceSource<'_>, group: RequestGroup, shortfall: Shortfall, period: Span) -> Option<Finding> {

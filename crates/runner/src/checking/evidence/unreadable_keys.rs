@@ -50,7 +50,7 @@ pub(super) fn finding(run: &EvidenceSource<'_>) -> Option<Finding> {
 fn known_keys(run: &EvidenceSource<'_>, has_steps: bool) -> BTreeSet<u32> {
     let mut known = BTreeSet::new();
     let mut failed_steps = BTreeSet::new();
-    for operation in run.history.iter().filter(|operation| operation.phase != Phase::Final) {
+    for operation in run.history.sent().filter(|operation| operation.phase != Phase::Final) {
         let is_ok = operation.completion.outcome == Outcome::Ok;
         if is_ok && (has_steps || operation.request.function.is_mutation()) {
             known.insert(operation.request.key);
@@ -59,7 +59,7 @@ fn known_keys(run: &EvidenceSource<'_>, has_steps: bool) -> BTreeSet<u32> {
         }
     }
     if run.plan.load.workload.is_of_registers() {
-        return &known - &answers::possibly_misread_keys(&run.history.operations);
+        return &known - &answers::possibly_misread_keys(run.columns);
     }
     &known - &failed_steps
 }

@@ -22,7 +22,7 @@ pub(super) fn reason(run: &EvidenceSource<'_>) -> Option<String> {
     let faults = || run.faults.iter().filter(|fault| fault.proven);
     let mut unused: BTreeSet<String> = run.folder.read_json(IDLE_NODES_FILE).unwrap_or_default();
     // Traffic whose delay slows no read is background work. A write may be passed on after its response.
-    if !run.history.iter().any(|operation| operation.request.function.is_mutation()) {
+    if !run.history.sent().any(|operation| operation.request.function.is_mutation()) {
         unused.extend(faults().filter(|fault| is_long_delay(run, fault)).flat_map(|fault| fault.nodes.clone()));
     }
     let endpoints = Vec::from_iter(NodeId::all(system.serving_nodes()).map(|node| node.to_string()));
@@ -56,11 +56,11 @@ fn is_long_delay(run: &EvidenceSource<'_>, fault: &FaultRecord) -> bool {
 /// is no traffic, such as that of a Unix socket.
 fn has_disturbed_requests(run: &EvidenceSource<'_>) -> bool {
     let first_fault = run.first_fault();
-    let early = run.history.iter().filter(|operation| operation.done < first_fault);
+    let early = run.history.sent().filter(|operation| operation.done < first_fault);
     let mut latencies = Vec::from_iter(early.map(|operation| operation.done.since(operation.sent)));
     latencies.sort_unstable();
     let limit = latencies.get(latencies.len() / 2).copied().unwrap_or_default() + NOTICEABLE_DELAY;
-    run.history.iter().filter(|it| it.phase != Phase::Final && it.done >= first_fault).any(|operation| {
+    run.history.sent().filter(|it| it.phase != Phase::Final && it.done >= first_fault).any(|operation| {
         let overlaps = |it: &FaultRecord| operation.sent <= Time(it.end_ns) && Time(it.start_ns) <= operation.done;
         let is_slow = operation.done.since(operation.sent) > limit;
         !operation.completion.is_answer() || (is_slow && run.faults.iter().any(overlaps))

@@ -11,7 +11,7 @@
 use std::time::Duration;
 
 use base::Time;
-use history::{History, Phase};
+use history::{History, OperationSource, Phase, RecordStream};
 use sut::RunError;
 
 use super::{PhaseRunner, readiness, replicas};
@@ -90,11 +90,10 @@ impl PhaseRunner<'_> {
     }
 
     /// The operations that have been recorded so far.
-    pub(super) fn read_history(&self) -> Result<History, RunError> {
-        match &self.folder {
-            Some(folder) => History::open(folder.path()).map_err(|error| RunError::History(error.to_string())),
-            None => Ok(History::default()),
-        }
+    pub(super) fn read_history(&self) -> Result<Box<dyn OperationSource>, RunError> {
+        let Some(folder) = &self.folder else { return Ok(Box::new(History::default())) };
+        let stream = RecordStream::open(folder.path()).map_err(|error| RunError::History(error.to_string()))?;
+        Ok(Box::new(stream))
     }
 
     pub(super) fn fault_period(&self) -> Option<FaultPeriod> {
@@ -124,7 +123,7 @@ impl PhaseRunner<'_> {
                 record.steps = self.probe_scenarios(faults, &record.unready, stages)?;
             }
             Some(faults) => {
-                let tallies = OperationTally::by_kind(self.read_history()?.iter(), false, faults);
+                let tallies = OperationTally::by_kind(self.read_history()?.sent(), false, faults);
                 record.probes = self.probe_functions(&tallies, stages)?;
             }
         }

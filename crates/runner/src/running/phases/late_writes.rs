@@ -138,7 +138,7 @@ impl PhaseRunner<'_> {
 
     fn register_history(&self, trial: &[UnrecordedOperation]) -> Result<History, RunError> {
         let recorded = self.read_history()?;
-        Ok(History::from_operations(recorded.iter().chain(trial.iter().map(|read| read.operation))))
+        Ok(History::from_operations(recorded.sent().chain(trial.iter().map(|read| read.operation))))
     }
 }
 

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use base::{NodeId, Time};
-use history::{History, Phase};
+use history::{OperationSource, Phase};
 use proto::Target;
 use sut::RunError;
 use workload::scenario::{ProbeUser, Sessions};
@@ -36,13 +36,13 @@ impl PhaseRunner<'_> {
     ) -> Result<Vec<StepProbeRecord>, RunError> {
         let history = self.read_history()?;
         let user = self.sessions().end_load();
-        let tallies = OperationTally::by_kind(history.iter(), true, faults);
+        let tallies = OperationTally::by_kind(history.sent(), true, faults);
         let mut records = self.probe_on(&self.probe_targets(), &tallies, &user, stages)?;
         let nodes = self.system.info().serving_nodes();
         if nodes < 2 || !self.recovery.every_node || records.iter().any(|record| record.outcome.is_failure()) {
             return Ok(records);
         }
-        for (node, tallies) in NodeId::all(nodes).zip(tallies_by_node(&history, nodes, faults)) {
+        for (node, tallies) in NodeId::all(nodes).zip(tallies_by_node(&*history, nodes, faults)) {
             if unready.iter().all(|unready| unready.node != node.0) {
                 let of_node = self.probe_on(&[Target::Only(node)], &tallies, &user, stages)?;
                 let failed = of_node.into_iter().filter(|record| record.outcome.is_failure());
@@ -173,9 +173,9 @@ impl PhaseRunner<'_> {
 }
 
 /// Leaves out the steps that only one node served before the faults, because a failover moves those.
-fn tallies_by_node(history: &History, nodes: usize, faults: FaultPeriod) -> Vec<Tallies> {
+fn tallies_by_node(history: &dyn OperationSource, nodes: usize, faults: FaultPeriod) -> Vec<Tallies> {
     let of_node =
-        |node| OperationTally::by_kind(history.iter().filter(|operation| operation.node == node), true, faults);
+        |node| OperationTally::by_kind(history.sent().filter(|operation| operation.node == node), true, faults);
     let mut all = Vec::from_iter(NodeId::all(nodes).map(of_node));
     all.iter_mut().for_each(|tallies| tallies.retain(|_, tally| tally.worked_before_faults));
     let served = Vec::from_iter(all.iter().flat_map(|tallies| tallies.keys().copied()));

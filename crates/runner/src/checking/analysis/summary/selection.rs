@@ -117,7 +117,7 @@ fn missed_objective(run: &StoredRun, finding: &Finding) -> Option<(Objective, Op
 /// Of the operations of the load, or those of one step. Higher quantiles of the latency are infinite.
 fn answered_share(run: &StoredRun, step: Option<usize>) -> f64 {
     let is_counted = |it: &Operation| it.phase == Phase::Load && step.is_none_or(|at| at == it.request.key as usize);
-    let counted = || run.history.iter().chain(run.history.never_sent.iter()).filter(is_counted);
+    let counted = || run.operations().all().filter(is_counted);
     counted().filter(|it| it.completion.is_answer()).count() as f64 / counted().count() as f64
 }
 
