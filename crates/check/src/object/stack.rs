@@ -40,6 +40,30 @@ pub(super) fn search(operations: &[Op], budget: &Budget) -> Option<SearchResult>
     pairs::search(&problem, budget).map(SearchResult::Order)
 }
 
+/// The pops that no other pop beats with both a later invocation and an earlier return. Invariant:
+/// the returns (values) grow with the invocations (keys).
+#[derive(Default)]
+struct UrgentPops(BTreeMap<u64, u64>);
+
+impl UrgentPops {
+    fn insert(&mut self, pop: TimedOperation) {
+        if self.first_return(pop.invoked).is_some_and(|returned| returned <= pop.returned) {
+            return;
+        }
+        while let Some((&invoked, &returned)) = self.0.range(..=pop.invoked).next_back()
+            && returned >= pop.returned
+        {
+            self.0.remove(&invoked);
+        }
+        self.0.insert(pop.invoked, pop.returned);
+    }
+
+    /// The first return of a pop that was invoked at `from` or later.
+    fn first_return(&self, from: u64) -> Option<u64> {
+        self.0.range(from..).next().map(|(_, returned)| *returned)
+    }
+}
+
 /// An operation, its interval (`u64::MAX`: it never returned) and the dense id of its value.
 #[derive(Clone, Copy)]
 struct TimedOperation {
@@ -110,8 +134,7 @@ impl StackProblem {
     ) -> Option<Vec<(TimedOperation, TimedOperation)>> {
         let taken: BTreeSet<u32> = pairs.iter().map(|(push, _)| push.operation).collect();
         let unpopped = self.pushes.iter().filter(|push| !taken.contains(&push.operation));
-        let mut must_leave: Vec<(u64, TimedOperation)> =
-            unpopped.filter_map(|push| Some((self.deadline(*push, &pairs)?, *push))).collect();
+        let mut must_leave = self.deadlines(unpopped.copied().collect(), pairs.clone());
         sort_by_key(&mut must_leave, |(deadline, push)| (*deadline, push.operation));
         let mut unknown_pops = self.unknown_pops.iter();
         for (deadline, push) in must_leave {
@@ -121,12 +144,26 @@ impl StackProblem {
         Some(pairs)
     }
 
-    /// The time by which a value must be popped: the first return of a pop of a value beneath it,
-    /// or of an empty pop.
-    fn deadline(&self, push: TimedOperation, pairs: &[(TimedOperation, TimedOperation)]) -> Option<u64> {
-        let beneath = pairs.iter().filter(|(below, pop)| below.returned < push.invoked && push.returned < pop.invoked);
-        let empty_pop = self.empties.iter().find(|pop| push.returned < pop.invoked);
-        beneath.map(|(_, pop)| pop).chain(empty_pop).map(|pop| pop.returned).min()
+    /// Those of the `unpopped` values that must be popped, each with the time by which: the first
+    /// return of a later pop of a value beneath it, or of a later empty pop.
+    fn deadlines(
+        &self,
+        mut unpopped: Vec<TimedOperation>,
+        mut pairs: Vec<(TimedOperation, TimedOperation)>,
+    ) -> Vec<(u64, TimedOperation)> {
+        sort_by_key(&mut unpopped, |push| push.invoked);
+        sort_by_key(&mut pairs, |(push, _)| push.returned);
+        let mut pairs = pairs.into_iter().peekable();
+        let mut pops = UrgentPops::default();
+        self.empties.iter().for_each(|pop| pops.insert(*pop));
+        let mut deadlines = Vec::new();
+        for push in unpopped {
+            while let Some((_, pop)) = pairs.next_if(|(below, _)| below.returned < push.invoked) {
+                pops.insert(pop);
+            }
+            deadlines.extend(pops.first_return(push.returned.saturating_add(1)).map(|deadline| (deadline, push)));
+        }
+        deadlines
     }
 
     /// An order in which these pops take these pushes; `with_unpopped` includes the unpopped pushes.

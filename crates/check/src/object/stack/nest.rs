@@ -1,5 +1,5 @@
-//! Decides a stack whose pops are matched to their pushes, in `O(nd)` for `n` operations and depth
-//! `d`.
+//! Decides a stack whose pops are matched to their pushes, in `O(n log n)` if few operations
+//! overlap.
 //!
 //! A value is certainly on the stack between its push's return and its pop's invocation. (Compare
 //! Lee & Mathur, *Efficient decrease-and-conquer linearizability monitoring*, 2024.)
@@ -9,6 +9,8 @@
 //!   Empty pops need such an instant.
 //! - Between two such instants, some value must be able to be pushed first and popped last. Any
 //!   such value can be the bottom, because the rest must fit without it.
+
+use std::ops::Range;
 
 use history::verdicts::sort::sort_by_key;
 
@@ -34,24 +36,24 @@ type OrderEntry = (u64, u32);
 
 enum Task {
     Emit(OrderEntry),
-    /// Values whose intervals leave no gap, in order of their pushes' returns.
-    Nest(Vec<u32>),
+    /// A range of [`StackedValues`] whose intervals leave no gap. Its first value is not yet placed.
+    Nest(Range<usize>),
 }
 
 /// An order of all operations, including `empties` (invocation, return, operation).
 pub(super) fn nest(values: &[Value], empties: &[(u64, u64, u32)]) -> Option<Vec<u32>> {
     let mut order: Vec<OrderEntry> = Vec::with_capacity(values.len() * 2 + empties.len());
-    let mut tasks = first_tasks(values, empties)?;
+    let mut stacked = StackedValues::from_values(values);
+    let mut tasks = first_tasks(&stacked, empties)?;
     while let Some(task) = tasks.pop() {
         match task {
             Task::Emit(placed) => order.push(placed),
-            Task::Nest(mut group) => {
-                let at = bottom(values, &group)?;
-                let value = values[group.remove(at) as usize];
+            Task::Nest(group) => {
+                let value = stacked.take_bottom(group.clone())?;
                 if value.pop != u32::MAX {
                     tasks.push(Task::Emit((value.popped.0, value.pop)));
                 }
-                let parts = split_at_gaps(values, group);
+                let parts = stacked.split_at_gaps(group);
                 tasks.extend(parts.into_iter().rev().map(|(_, part)| Task::Nest(part)));
                 tasks.push(Task::Emit((value.pushed.0, value.push)));
             }
@@ -61,10 +63,8 @@ pub(super) fn nest(values: &[Value], empties: &[(u64, u64, u32)]) -> Option<Vec<
 }
 
 /// The independent parts of the history and the empty pops, in reverse order.
-fn first_tasks(values: &[Value], empties: &[(u64, u64, u32)]) -> Option<Vec<Task>> {
-    let mut stacked: Vec<u32> = (0..values.len() as u32).filter(|&i| !values[i as usize].is_instantaneous()).collect();
-    sort_by_key(&mut stacked, |&i| values[i as usize].pushed.1);
-    let parts = split_at_gaps(values, stacked);
+fn first_tasks(stacked: &StackedValues, empties: &[(u64, u64, u32)]) -> Option<Vec<Task>> {
+    let parts = stacked.split_at_gaps(0..stacked.values.len());
     let mut tasks: Vec<((u64, u64), u64, Task)> = Vec::new();
     for &(invoked, returned, operation) in empties {
         let before = parts.partition_point(|((begin, _), _)| *begin < invoked);
@@ -80,28 +80,79 @@ fn first_tasks(values: &[Value], empties: &[(u64, u64, u32)]) -> Option<Vec<Task
     Some(tasks.into_iter().map(|(.., task)| task).collect())
 }
 
-/// Splits values at the gaps between their intervals, giving each part's interval and values.
-fn split_at_gaps(values: &[Value], sorted: Vec<u32>) -> Vec<((u64, u64), Vec<u32>)> {
-    let mut parts: Vec<((u64, u64), Vec<u32>)> = Vec::new();
-    for i in sorted {
-        let Value { pushed, popped, .. } = values[i as usize];
-        match parts.last_mut() {
-            Some(((_, end), part)) if pushed.1 < *end => {
-                *end = (*end).max(popped.0);
-                part.push(i);
-            }
-            _ => parts.push(((pushed.1, popped.0), vec![i])),
-        }
-    }
-    parts
+/// The values that are certainly on the stack for some time, in order of their pushes' returns.
+struct StackedValues {
+    values: Vec<Value>,
+    /// A segment tree of the latest invocation of a pop. The leaf of value `i` is at
+    /// `values.len() + i`, and is [`PLACED`] once the value is in the order.
+    latest_pops: Vec<u64>,
 }
 
-/// The index of a value that can be at the bottom.
-fn bottom(values: &[Value], group: &[u32]) -> Option<usize> {
-    let members = || group.iter().map(|&i| &values[i as usize]);
-    let first_push_return = members().map(|value| value.pushed.1).min()?;
-    let last_pop_invoked = members().map(|value| value.popped.0).max()?;
-    members().position(|value| value.pushed.0 <= first_push_return && value.popped.1 >= last_pop_invoked)
+/// No pop of a stacked value is invoked at this time, because its push returns earlier.
+const PLACED: u64 = 0;
+
+impl StackedValues {
+    fn from_values(all: &[Value]) -> StackedValues {
+        let mut values: Vec<Value> = all.iter().filter(|value| !value.is_instantaneous()).copied().collect();
+        sort_by_key(&mut values, |value| value.pushed.1);
+        let mut latest_pops = vec![PLACED; values.len()];
+        latest_pops.extend(values.iter().map(|value| value.popped.0));
+        for node in (1..values.len()).rev() {
+            latest_pops[node] = latest_pops[2 * node].max(latest_pops[2 * node + 1]);
+        }
+        StackedValues { values, latest_pops }
+    }
+
+    /// Splits the unplaced values of a range at the gaps between their intervals. Returns each part's
+    /// interval and range.
+    fn split_at_gaps(&self, mut rest: Range<usize>) -> Vec<((u64, u64), Range<usize>)> {
+        let mut parts = Vec::new();
+        while let Some(first) = rest.find(|index| !self.is_placed(*index)) {
+            let mut until = self.values[first].popped.0;
+            loop {
+                let overlapping = self.values[rest.clone()].partition_point(|value| value.pushed.1 < until);
+                if overlapping == 0 {
+                    break;
+                }
+                until = until.max(self.latest_pop(rest.start..rest.start + overlapping));
+                rest.start += overlapping;
+            }
+            parts.push(((self.values[first].pushed.1, until), first..rest.start));
+        }
+        parts
+    }
+
+    /// Places a value that can be at the bottom of a part, if there is one.
+    fn take_bottom(&mut self, mut part: Range<usize>) -> Option<Value> {
+        let first_push_return = self.values[part.start].pushed.1;
+        let last_pop_invoked = self.latest_pop(part.clone());
+        let spans_part = |value: &Value| value.pushed.0 <= first_push_return && value.popped.1 >= last_pop_invoked;
+        let bottom = part.find(|index| !self.is_placed(*index) && spans_part(&self.values[*index]))?;
+        let mut node = self.values.len() + bottom;
+        self.latest_pops[node] = PLACED;
+        while node > 1 {
+            node /= 2;
+            self.latest_pops[node] = self.latest_pops[2 * node].max(self.latest_pops[2 * node + 1]);
+        }
+        Some(self.values[bottom])
+    }
+
+    fn is_placed(&self, index: usize) -> bool {
+        self.latest_pops[self.values.len() + index] == PLACED
+    }
+
+    /// The latest invocation of a pop among the unplaced values of a range.
+    fn latest_pop(&self, range: Range<usize>) -> u64 {
+        let mut low = self.values.len() + range.start;
+        let mut high = self.values.len() + range.end;
+        let mut latest = PLACED;
+        while low < high {
+            latest = latest.max(self.latest_pops[low]).max(self.latest_pops[high - 1]);
+            low = low.div_ceil(2);
+            high /= 2;
+        }
+        latest
+    }
 }
 
 /// Inserts the values that are pushed and popped at one instant.
