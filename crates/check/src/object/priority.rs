@@ -1,14 +1,18 @@
 //! A specialised linearizability search for priority queues, least value first.
 //!
-//! A dequeue needs an instant at which nothing smaller is queued; greater values do not matter. So
-//! values are placed in ascending order, each for the shortest possible time: from its enqueue's
-//! return to the first instant at which its dequeue can take effect. With unique values this is
-//! exact and `O(n log n)` (compare Bouajjani, Enea & Wang, CONCUR 2017).
+//! A dequeue needs an instant at which nothing smaller is queued; greater values do not matter
+//! (compare Bouajjani, Enea & Wang, CONCUR 2017). [`unique`] decides histories in which each value is
+//! enqueued once.
+//!
+//! If values repeat, they are placed in ascending order, each for the shortest possible time: from
+//! its enqueue's return to the first instant at which its dequeue can take effect.
 //!
 //! - Equal values are matched greedily by return time, and a dequeue that could wait gives its
 //!   value back if needed. This usually finds an order, but failure proves nothing.
 //! - A smaller value that is in the way is assigned to a dequeue with unknown outcome, and the
 //!   sweep restarts.
+
+mod unique;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -28,12 +32,11 @@ const MAX_REMATCHES: usize = 64;
 /// Searches for an order of priority queue operations. `None`: other operations, or undecided.
 pub(super) fn search(operations: &[Op], budget: &Budget) -> Option<SearchResult> {
     let problem = PriorityProblem::from_operations(operations)?;
-    let unique = problem.values.values().all(|value| value.enqueues.len() <= 1);
-    if unique && problem.values.values().any(|value| value.dequeues.len() > 1) {
-        return Some(SearchResult::None);
+    if problem.values.values().all(|value| value.enqueues.len() <= 1) {
+        return Some(unique::search(&problem, budget));
     }
     let mut removals: Vec<ForcedRemoval> = Vec::new();
-    for pass in 0..MAX_PLACEMENTS / operations.len().max(1) {
+    for _ in 0..MAX_PLACEMENTS / operations.len().max(1) {
         if budget.limit.exceeded().is_some() {
             return None;
         }
@@ -42,10 +45,6 @@ pub(super) fn search(operations: &[Op], budget: &Budget) -> Option<SearchResult>
         let outcome = sweep.run(&problem);
         if outcome.is_ok() && sweep.removals.len() == removal_count {
             return Some(SearchResult::Order(sweep.order()));
-        }
-        // Pass 0 fails only on dequeued values, and repairs need unknown dequeues.
-        if unique && (problem.unknown_dequeues.is_empty() || pass == 0 && outcome.is_err()) {
-            return Some(SearchResult::None);
         }
         if outcome == Err(Blocker::NoValue) {
             return None;
