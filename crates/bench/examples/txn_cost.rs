@@ -3,6 +3,7 @@
 //! `txn_cost [transactions ...]`: 10 000, 100 000 and a million by default; ten million need 8 GB.
 
 use bench::{LargeTxn, Usage};
+use check::Limit;
 use check::txn::{check_transactions, register, weak};
 
 fn main() {
@@ -30,7 +31,7 @@ fn registers(large: LargeTxn) {
     ] {
         show(&large, name, || {
             let (_, reads) = register::reads(&history);
-            assert!(weak::violation(&reads, level, &[]).is_none());
+            assert!(weak::commit_order(&reads, level, &[], &Limit::default()).is_ok());
         });
     }
 }

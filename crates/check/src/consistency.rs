@@ -48,13 +48,13 @@ pub use two_atomicity::TWO_ATOMICITY;
 pub use writes_follow_reads::WRITES_FOLLOW_READS;
 
 use crate::report::{Anomaly, Report, explain, picture};
-use history::verdicts::{AnomalyType, Options, Verdict};
+use history::verdicts::{AnomalyType, Limit, Options, Verdict};
 use history::{History, Outcome};
 use verifier::weaker;
 
 use clocks::{Edges, Graph};
 use reads_from::{Refute, SessionVerdict, resolve};
-use sessions::Sessions;
+use sessions::{INITIAL, Sessions};
 
 /// The search budget while shrinking. An operation is kept if the check without it runs out.
 const SHRINK_BUDGET: usize = 20_000;
@@ -63,6 +63,14 @@ const SHRINK_BUDGET: usize = 20_000;
 const MAX_PROVEN_OPERATIONS: usize = 20_000;
 /// The search budget for the initial linearizability check.
 const LINEARIZABILITY_BUDGET: usize = 100_000;
+
+/// The models whose checkers use vector clocks, which get wider with each session that has ended unseen.
+const MODELS_WITH_CLOCKS: [&str; 6] =
+    ["sequential", "causal-convergence", "causal-memory", "causal", "pram", "writes-follow-reads"];
+/// With more sessions than this, those models are first checked in windows, whose clocks are narrow.
+const MANY_SESSIONS: usize = 256;
+/// The operations in a window. Each overlaps the one before by half.
+const WINDOW: usize = 4096;
 
 /// The decision procedure of a model: checks sessions within a budget.
 type Decider<'a> = &'a dyn Fn(&Sessions, usize) -> SessionVerdict;
@@ -84,8 +92,8 @@ fn check_model(history: &History, options: &Options, model: &'static str, decide
     let has_valid_order =
         |anomaly: &Anomaly| weaker::contradicts(&history.operations, model, &anomaly.indices) == Some(false);
     let bug = match report.verdict {
-        _ if !options.recheck => None,
-        Verdict::Valid => refute(history, model, order.as_deref()),
+        _ if !options.recheck || options.limit.exceeded().is_some() => None,
+        Verdict::Valid => refute(history, model, order.as_deref(), &options.limit),
         _ => report.anomalies.iter().any(has_valid_order).then(|| "an order explains the witness".to_string()),
     };
     if let Some(bug) = bug {
@@ -97,13 +105,13 @@ fn check_model(history: &History, options: &Options, model: &'static str, decide
 
 /// Why the verifier rejects a `valid` verdict. Uses `found_order`, or builds an order if the
 /// reads-from relation is unambiguous.
-fn refute(history: &History, model: &str, found_order: Option<&[u32]>) -> Option<String> {
+fn refute(history: &History, model: &str, found_order: Option<&[u32]>, limit: &Limit) -> Option<String> {
     let columns = &history.operations;
     let rejection = match found_order {
         Some(order) => verifier::register::sequential(columns, order),
         None if columns.len() > MAX_PROVEN_OPERATIONS => None,
         None if model == "sequential" || !Sessions::from_history(history).0.ambiguous.is_empty() => None,
-        None => verifier::models::flaw(columns, &order(history, model)?, model),
+        None => verifier::models::flaw(columns, &order(history, model, limit)?, model),
     };
     // A replay that takes too long does not count as a rejection.
     rejection.filter(|rejection| rejection.operation != u32::MAX).map(|rejection| rejection.why)
@@ -116,17 +124,20 @@ fn check_unverified(history: &History, options: &Options, model: &'static str, d
         let anomalies = thin_air.iter().take(options.anomalies.max(1)).map(|&i| thin_air_read(history, i)).collect();
         return Report { verdict: Verdict::Invalid, anomalies, broken: thin_air.len(), ..report };
     }
-    match decider(&sessions, options.budget) {
+    let has_wide_clocks = sessions.sessions > MANY_SESSIONS && MODELS_WITH_CLOCKS.contains(&model);
+    let local = has_wide_clocks.then(|| suspects_in_a_window(&sessions, decider, &options.limit)).flatten();
+    let verdict = if local.is_some() { SessionVerdict::Broken(None) } else { decider(&sessions, options.budget) };
+    match verdict {
         SessionVerdict::Holds(order) => Report { order, ..report },
         SessionVerdict::Undecided(reason) => Report { verdict: Verdict::unknown(reason), ..report },
         SessionVerdict::Broken(refutation) => {
             let suspects = refutation.map(|refutation| refutation.operations());
-            let certain = suspects.is_none().then(|| certain_suspects(&sessions, decider)).flatten();
+            let certain = local.or_else(|| suspects.is_none().then(|| certain_suspects(&sessions, decider)).flatten());
             let (sessions, suspects) = match certain {
                 Some(suspects) => (Sessions { ambiguous: Vec::new(), ..sessions }, Some(suspects)),
                 None => (sessions, suspects),
             };
-            match witness(history, &sessions, suspects, decider) {
+            match witness(history, &sessions, suspects, decider, &options.limit) {
                 Some(anomaly) => Report { verdict: Verdict::Invalid, anomalies: vec![anomaly], broken: 1, ..report },
                 None => Report { verdict: Verdict::bug("a suspected contradiction could not be confirmed"), ..report },
             }
@@ -135,13 +146,13 @@ fn check_unverified(history: &History, options: &Options, model: &'static str, d
 }
 
 /// An order that proves a `valid` verdict of `model`, if any order does.
-pub fn order(history: &History, model: &str) -> Option<Vec<u32>> {
+pub fn order(history: &History, model: &str, limit: &Limit) -> Option<Vec<u32>> {
     let (sessions, _) = Sessions::from_history(history);
     let (from, kept) = reads_from::certain(&sessions);
     let sessions = sessions.resolved(&from, &kept);
     let graph = Graph { sessions: &sessions, from: &sessions.from, edges: &Edges::default() };
     let converges = matches!(model, "causal-convergence" | "causal" | "writes-follow-reads");
-    let order = if converges { saturate::arbitrate(&graph) } else { graph.order().ok() };
+    let order = if converges { saturate::arbitrate(&graph, limit) } else { graph.order().ok() };
     Some(order?.into_iter().map(|op| sessions.index[op as usize]).collect())
 }
 
@@ -150,11 +161,29 @@ fn is_linearizable(history: &History, options: &Options) -> bool {
     crate::register::is_linearizable(history, &options)
 }
 
+/// Like [`certain_suspects`], for a violation within one window and the writes that it read.
+fn suspects_in_a_window(sessions: &Sessions, decider: Decider<'_>, limit: &Limit) -> Option<Vec<u32>> {
+    if sessions.len() <= 2 * WINDOW {
+        return None;
+    }
+    let starts = (0..sessions.len() - WINDOW / 2).step_by(WINDOW / 2);
+    starts.take_while(|_| limit.exceeded().is_none()).find_map(|start| {
+        let window = start..sessions.len().min(start + WINDOW);
+        let sources = sessions.from[window.clone()].iter().copied().filter(|from| *from < INITIAL);
+        let mut ops: Vec<u32> = window.map(|op| op as u32).chain(sources).collect();
+        ops.sort_unstable();
+        ops.dedup();
+        let suspects = certain_suspects(&sessions.only(&ops), decider)?;
+        Some(suspects.into_iter().map(|op| ops[op as usize]).collect())
+    })
+}
+
 /// The operations of a violation that needs no ambiguous read, if there is one. A write of unknown
 /// outcome comes with a read that shows that it happened.
 fn certain_suspects(sessions: &Sessions, decider: Decider<'_>) -> Option<Vec<u32>> {
     let (from, kept) = reads_from::certain(sessions);
-    let SessionVerdict::Broken(refutation) = decider(&sessions.resolved(&from, &kept), SHRINK_BUDGET) else {
+    // A search names no suspects, so it gets no budget.
+    let SessionVerdict::Broken(refutation) = decider(&sessions.resolved(&from, &kept), 0) else {
         return None;
     };
     let certain_ops: Vec<u32> = (0..sessions.len() as u32).filter(|op| kept[*op as usize]).collect();
@@ -177,13 +206,14 @@ fn witness(
     sessions: &Sessions,
     suspects: Option<Vec<u32>>,
     decider: Decider<'_>,
+    limit: &Limit,
 ) -> Option<Anomaly> {
     let decide = |sessions: &Sessions| decider(sessions, SHRINK_BUDGET);
     let mut is_violation = |sessions: &Sessions| matches!(decide(sessions), SessionVerdict::Broken(_));
     let all = || (0..sessions.len() as u32).collect();
     let suspects = suspects.map(|ops| sessions.closed(&ops)).filter(|ops| is_violation(&sessions.only(ops)));
     let suspected = sessions.only(&suspects.unwrap_or_else(all));
-    let minimal = suspected.only(&shrink::shrink(&suspected, &mut is_violation));
+    let minimal = suspected.only(&shrink::shrink(&suspected, limit, &mut is_violation));
     let SessionVerdict::Broken(refutation) = decide(&minimal) else { return None };
     let generic_refutation =
         || counterexample::Refutation::new(AnomalyType::NoOrder, counterexample::Argument::nothing_fits());

@@ -241,7 +241,9 @@ fn recheck(history: &Objects, object: &Object, workload: &str, findings: &mut Fi
             }
             _ => (object.decide)(&history.part(&found.witness), options).is_empty(),
         };
-        if at < options.anomalies && is_explained() {
+        // A recheck that is stopped finds no violation, which does not refute the witness.
+        let is_running = || options.limit.exceeded().is_none();
+        if at < options.anomalies && is_running() && is_explained() && is_running() {
             findings.bug(format!("{} is not a contradiction", found.kind.title()));
         } else {
             findings.found.push(found);
@@ -262,7 +264,8 @@ pub fn conclude(history: &Objects, model: &'static str, mut findings: Findings, 
         None => Verdict::Valid,
     };
     let order = (options.certificate && all_ordered && verdict == Verdict::Valid).then_some(order);
-    Report { anomalies, broken, order, ..Report::new(model, verdict, history.len()) }.with_excerpts()
+    let report = Report { anomalies, broken, order, ..Report::new(model, verdict, history.len()) };
+    report.unless_stopped(&options.limit).with_excerpts()
 }
 
 fn explain(history: &Objects, found: Violation) -> Anomaly {

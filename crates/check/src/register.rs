@@ -140,7 +140,7 @@ fn build_report(history: &History, failures: Vec<KeyFailure>, order: Option<Vec<
             FailureKind::Undecided(reason) => Err(Verdict::unknown(reason)),
             FailureKind::Broken(..) if anomalies.len() >= options.anomalies.max(1) => Ok(None),
             FailureKind::Broken(kind, Suspects::Named(suspects)) => {
-                witness::confirm(history, kind, &suspects).map(Some)
+                witness::confirm(history, kind, &suspects, &options.limit).map(Some)
             }
             FailureKind::Broken(..) => Err(Verdict::unknown("too many contradictions could not be confirmed")),
         };

@@ -91,8 +91,9 @@ impl TxnReport {
         invalid.iter().filter(minimal).copied().collect()
     }
 
-    /// The report for one level, with the anomalies that it forbids.
-    pub fn report_for(&self, transactions: &Transactions, level: &str) -> Report {
+    /// The report for one level, with the anomalies that it forbids. `limit` stops the shrinking of
+    /// their witnesses.
+    pub fn report_for(&self, transactions: &Transactions, level: &str, limit: &Limit) -> Report {
         let (name, verdict) = match Level::find(level) {
             Some(level) => (level.name, self.verdict(level.name)),
             None => ("", self.verdict(level)),
@@ -100,19 +101,25 @@ impl TxnReport {
         let forbidden = |anomaly: &&TxnAnomaly| Level::find(level).is_some_and(|level| self.violates(anomaly, level));
         let evidence: Vec<TxnAnomaly> = self.anomalies.iter().filter(forbidden).cloned().collect();
         let is_reported = |found: &TxnAnomaly| forbidden(&found) && !self.is_subsumed(found);
-        let witnesses = self.witnesses(transactions, is_reported);
+        let witnesses = self.witnesses(transactions, limit, is_reported);
         let anomalies: Vec<Anomaly> =
             witnesses.iter().filter(|(_, reported)| *reported).map(|(witness, _)| witness.clone()).collect();
         let order = self.order.clone();
         let isolation = Some(Box::new(Isolation { evidence, ..self.isolation(&witnesses) }));
         let broken = self.anomalies.iter().filter(|found| is_reported(found)).count();
         Report { broken, anomalies, order, isolation, ..Report::new(name, verdict, self.transactions) }
+            .unless_stopped(limit)
     }
 
     /// The witnesses to show, each with whether it is `reported`. Of unreported anomalies, only the
     /// first of each name is shown. Long cycles are omitted if a short anomaly is reported.
-    fn witnesses(&self, transactions: &Transactions, reported: impl Fn(&TxnAnomaly) -> bool) -> Vec<(Anomaly, bool)> {
-        let witnesses = LazyCell::new(|| Witnesses::new(transactions));
+    fn witnesses(
+        &self,
+        transactions: &Transactions,
+        limit: &Limit,
+        reported: impl Fn(&TxnAnomaly) -> bool,
+    ) -> Vec<(Anomaly, bool)> {
+        let witnesses = LazyCell::new(|| Witnesses::new(transactions, limit));
         let mut names = BTreeSet::new();
         let is_short = |found: &TxnAnomaly| witness::is_short(transactions, found);
         let has_short = self.anomalies.iter().any(|found| reported(found) && is_short(found));
@@ -160,13 +167,13 @@ impl TxnReport {
     }
 
     /// Proves the valid levels by commit orders; a level whose order is rejected becomes `unknown`.
-    fn prove(&mut self, transactions: &Transactions, inputs: &ProofInputs) {
+    fn prove(&mut self, transactions: &Transactions, inputs: &ProofInputs, limit: &Limit) {
         let valid = |levels: &[(&'static Level, Verdict)]| {
             let valid = levels.iter().filter(|(_, verdict)| *verdict == Verdict::Valid);
             valid.fold(0, |all, (level, _)| all | level.forbidden())
         };
         let present = self.anomalies.iter().fold(0, |all, found| all | class_bit(found.class, found.variant));
-        let proven = prove::prove(transactions, (valid(&self.levels), present), inputs);
+        let proven = prove::prove(transactions, (valid(&self.levels), present), inputs, limit);
         for (level, verdict) in self.levels.iter_mut().filter(|(_, verdict)| *verdict == Verdict::Valid) {
             let unproven = level.forbidden() & !proven.absent;
             if let Some((_, flaw)) = proven.rejected.iter().find(|(classes, _)| classes & unproven != 0) {
@@ -227,7 +234,7 @@ pub(crate) fn check(transactions: &Transactions, requested: Option<&Level>, opti
         result.replay(transactions);
     }
     if (options.recheck || options.certificate) && result.order.is_none() {
-        result.prove(transactions, &inputs);
+        result.prove(transactions, &inputs, &options.limit);
     }
     rollbacks::recheck_read_uncommitted(transactions, &inputs.committed, &mut result, requested, options);
     result
@@ -426,16 +433,15 @@ fn check_weak_levels(
         if orders.iter().any(|commits: &Commits| commits.rule <= rule && commits.keep >= variant) {
             continue;
         }
-        if let Some(reason) = limit.exceeded() {
-            undecided.push((class, variant, format!("{reason} before this level was decided")));
-            continue;
-        }
         let reads = match variant {
             Variant::Plain => sessionless.get_or_insert_with(|| reads.without_sessions()),
             _ => reads,
         };
-        match weak::commit_order(reads, level, &ww_edges) {
-            Err(cycle) => violations.push(cycles::FoundCycle { class, variant, cycle }),
+        match weak::commit_order(reads, level, &ww_edges, limit) {
+            Err(weak::NoOrder::Stopped(reason)) => {
+                undecided.push((class, variant, format!("{reason} before this level was decided")));
+            }
+            Err(weak::NoOrder::Cycle(cycle)) => violations.push(cycles::FoundCycle { class, variant, cycle }),
             Ok(mut order) => {
                 order.retain(|t| facts.live[*t as usize]);
                 orders.push(Commits { rule, keep: variant, order });

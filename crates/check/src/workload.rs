@@ -186,6 +186,10 @@ impl Workload {
         if let Some(shape) = Shape::for_workload(self.name, model) {
             shape.check(events, self.name)?;
         }
+        let limit = &request.options.limit;
+        if let Some(reason) = limit.exceeded() {
+            return Ok(Report::new(model, Verdict::unknown(reason), events.len()));
+        }
         let decide = std::panic::AssertUnwindSafe(|| (self.decide)(events, model, request));
         let result = std::panic::catch_unwind(decide)
             .unwrap_or_else(|_| Ok(Report::new(model, Verdict::bug("the checker failed"), events.len())));
@@ -195,6 +199,6 @@ impl Workload {
             (!events.real_time && (model == "linearizable" || self.name.ends_with("counter")))
                 .then(|| reason.to_string())
         };
-        result.map(|report| report.unless_unobserved(lacks_times).with_excerpts())
+        result.map(|report| report.unless_unobserved(lacks_times).with_excerpts().unless_stopped(limit))
     }
 }

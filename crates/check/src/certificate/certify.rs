@@ -92,7 +92,9 @@ fn register_order(history: &History, report: &Report, options: &Options) -> Opti
         return report.order.clone();
     }
     let options = Options { certificate: true, own_run: false, ..options.clone() };
-    crate::register::linearizable(history, &options).order.or_else(|| crate::consistency::order(history, report.model))
+    crate::register::linearizable(history, &options)
+        .order
+        .or_else(|| crate::consistency::order(history, report.model, &options.limit))
 }
 
 fn contradiction(subject: HistoryRef<'_>, workload: &str, settings: &Settings, report: &Report) -> Proof {

@@ -33,10 +33,10 @@ pub static CAUSAL_CONVERGENCE: Model = Model {
     decide: |history, options| check_patterns(history, options, "causal-convergence", convergent),
 };
 
-fn consistent(sessions: &Sessions, _limit: &Limit) -> Result<Option<Refutation>, Reason> {
-    single_round(&Graph { sessions, from: &sessions.from, edges: &Edges::default() }, false)
+fn consistent(sessions: &Sessions, limit: &Limit) -> Result<Option<Refutation>, Reason> {
+    single_round(&Graph { sessions, from: &sessions.from, edges: &Edges::default() }, false, limit)
 }
 
-fn convergent(sessions: &Sessions, _limit: &Limit) -> Result<Option<Refutation>, Reason> {
-    single_round(&Graph { sessions, from: &sessions.from, edges: &Edges::default() }, true)
+fn convergent(sessions: &Sessions, limit: &Limit) -> Result<Option<Refutation>, Reason> {
+    single_round(&Graph { sessions, from: &sessions.from, edges: &Edges::default() }, true, limit)
 }

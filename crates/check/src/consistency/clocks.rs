@@ -4,10 +4,17 @@
 //! finished session if that whole chain is in its past. So there are about as many chains as
 //! concurrent processes, however often an unknown outcome starts a new session.
 
+use history::verdicts::Limit;
+
 use super::sessions::{INITIAL, NONE, Sessions};
 
 /// The reason why a check is undecided.
 pub(super) type Reason = String;
+
+/// Fails if the check has been stopped.
+pub(super) fn poll(limit: &Limit) -> Result<(), Reason> {
+    limit.exceeded().map_or(Ok(()), |reason| Err(reason.to_string()))
+}
 
 /// The maximum size of one table; beyond it the verdict is `unknown`.
 const MAX_TABLE_BYTES: usize = 4 << 30;
@@ -126,26 +133,29 @@ pub(super) struct Clocks {
 }
 
 impl Clocks {
-    /// Computes the clocks in `O(n k)`. Fails if too many sessions are concurrent to fit in memory.
-    pub fn from_graph(graph: &Graph<'_>, order: &[u32]) -> Result<Clocks, Reason> {
+    /// Computes the clocks in `O(n k)`. Fails if too many sessions are concurrent to fit in memory,
+    /// or the check is stopped.
+    pub fn from_graph(graph: &Graph<'_>, order: &[u32], limit: &Limit) -> Result<Clocks, Reason> {
         let mut width = graph.sessions.sessions.clamp(1, 32).next_multiple_of(8);
         loop {
+            poll(limit)?;
             if width.saturating_mul(order.len()) > MAX_TABLE_BYTES / size_of::<u32>() {
                 return Err(format!("too many sessions at a time ({width}) for {} operations", order.len()));
             }
-            match Clocks::with_width(graph, order, width) {
+            match Clocks::with_width(graph, order, width, limit) {
                 Some(clocks) => return Ok(clocks),
                 None => width *= 2,
             }
         }
     }
 
-    fn with_width(graph: &Graph<'_>, order: &[u32], width: usize) -> Option<Clocks> {
+    fn with_width(graph: &Graph<'_>, order: &[u32], width: usize, limit: &Limit) -> Option<Clocks> {
         let n = graph.sessions.len();
         let mut clocks = Clocks { width, rows: vec![0; n * width], chain: vec![0; n], position: vec![0; n] };
         let mut chains = Chains::new(graph.sessions, width);
         let mut row = vec![0; width];
         for &op in order {
+            poll(limit).ok()?;
             row.fill(0);
             for before in graph.predecessors(op) {
                 join(&mut row, clocks.row(before));

@@ -161,7 +161,7 @@ impl<'a> InterleavingSearch<'a> {
             if visited.len() > budget {
                 return Interleaving::GaveUp("too many orders to try");
             }
-            if let Some(reason) = limit.exceeded().filter(|_| visited.len().is_multiple_of(1024)) {
+            if let Some(reason) = limit.exceeded() {
                 return Interleaving::GaveUp(reason);
             }
             let choice = if is_new { self.next_write(0) } else { None };

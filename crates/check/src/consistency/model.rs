@@ -115,7 +115,7 @@ fn decide(history: &History, model: &Model, options: &Options) -> Report {
     if options.own_run {
         report.verdict = report.verdict.merge(coverage_verdict(history));
     }
-    report
+    report.unless_stopped(&options.limit)
 }
 
 /// `unknown` if the history is empty, or a function was invoked but never `ok`.

@@ -72,13 +72,13 @@ impl Cursors {
 pub(super) fn overwritten<T>(
     graph: &Graph<'_>,
     clocks: &Clocks,
-    order: &[u32],
+    order: impl Iterator<Item = u32>,
     in_scope: impl Fn(u32) -> bool,
     mut on_overwrite: impl FnMut(u32, u32) -> Option<T>,
 ) -> Option<T> {
     let sessions = graph.sessions;
     let mut cursors = Cursors::new(sessions.keys, clocks.width, sessions.len());
-    for &op in order {
+    for op in order {
         let i = op as usize;
         let key = sessions.key[op as usize] as usize;
         let from = graph.from[i];
@@ -101,7 +101,12 @@ pub(super) fn overwritten<T>(
 
 /// For every read, calls `on_edge(read, write)` with each chain's first write that follows the one
 /// that was read, unless the read already precedes it. `O(n k)` plus the calls.
-pub(super) fn must_precede(graph: &Graph<'_>, clocks: &Clocks, order: &[u32], mut on_edge: impl FnMut(u32, u32)) {
+pub(super) fn must_precede(
+    graph: &Graph<'_>,
+    clocks: &Clocks,
+    order: impl Iterator<Item = u32>,
+    mut on_edge: impl FnMut(u32, u32),
+) {
     let sessions = graph.sessions;
     // The targets are the writes, followed by the initial value of each key.
     let initial = |key: u32| sessions.len() as u32 + key;
@@ -113,7 +118,7 @@ pub(super) fn must_precede(graph: &Graph<'_>, clocks: &Clocks, order: &[u32], mu
     let pairs: Vec<(u32, u32)> = (0..sessions.len()).filter_map(source).collect();
     let readers = Edges::new(&pairs, sessions.len() + sessions.keys);
     let mut cursors = Cursors::new(sessions.keys, clocks.width, sessions.len());
-    for &op in order.iter().filter(|op| sessions.writes[**op as usize]) {
+    for op in order.filter(|op| sessions.writes[*op as usize]) {
         let key = sessions.key[op as usize] as usize;
         let mut order_readers_first = |reads: &[u32]| {
             let unordered = reads.iter().filter(|&&read| read != op && !clocks.ordered(read, op));

@@ -6,7 +6,7 @@ use history::NIL;
 use history::verdicts::Limit;
 use history::verdicts::sort::sort_by_key;
 
-use super::clocks::Reason;
+use super::clocks::{Reason, poll};
 use super::counterexample::Refutation;
 use super::sessions::{INITIAL, Sessions, shows};
 
@@ -31,7 +31,7 @@ pub(super) enum SessionVerdict {
 
 /// Searches for a choice that satisfies the model, checking at most `work` operations in total.
 pub(super) fn resolve(sessions: &Sessions, refute: Refute, limit: &Limit, work: usize) -> SessionVerdict {
-    let verdict_of = |sessions: &Sessions| match refute(sessions, limit) {
+    let verdict_of = |sessions: &Sessions| match poll(limit).and_then(|()| refute(sessions, limit)) {
         Ok(None) => SessionVerdict::Holds(None),
         Ok(refuted) => SessionVerdict::Broken(refuted),
         Err(reason) => SessionVerdict::Undecided(reason),
@@ -100,6 +100,7 @@ impl Choice {
 impl ReadsFromSearch<'_> {
     /// Whether a choice can be completed.
     fn extend(&mut self, choice: &Choice) -> Result<bool, Reason> {
+        poll(self.limit)?;
         let Some(left) = self.work.checked_sub(self.sessions.len() + 1) else {
             return Err(format!("too many ways in which {} values can have been seen", self.sessions.ambiguous.len()));
         };

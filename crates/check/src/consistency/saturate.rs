@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use history::verdicts::{AnomalyType, Limit};
 
-use super::clocks::{Clocks, Edges, Graph, Reason};
+use super::clocks::{Clocks, Edges, Graph, Reason, poll};
 use super::counterexample::{Argument, Refutation};
 use super::overwritten::{must_precede, overwritten};
 use super::sessions::{INITIAL, NONE};
@@ -38,15 +38,13 @@ const MAX_ROUNDS: usize = 200;
 pub(super) fn saturate(graph: &Graph<'_>, rules: Rules, limit: &Limit) -> Result<Saturation, Reason> {
     let mut inference = Inference::new(*graph);
     for _ in 0..MAX_ROUNDS {
-        if let Some(reason) = limit.exceeded() {
-            return Err(reason.to_string());
-        }
+        poll(limit)?;
         let edges = inference.as_edges();
         let order = match (Graph { edges: &edges, ..*graph }).order() {
             Ok(order) => order,
             Err(cycle) => return Ok(Saturation::Broken(inference.refutation(&Contradiction::Cycle(cycle)))),
         };
-        match inference.round(&edges, &order, rules)? {
+        match inference.round(&edges, &order, rules, limit)? {
             Some(contradiction) => return Ok(Saturation::Broken(inference.refutation(&contradiction))),
             None if inference.is_fixed_point() => return Ok(Saturation::Open(inference.pairs())),
             None => {}
@@ -56,15 +54,15 @@ pub(super) fn saturate(graph: &Graph<'_>, rules: Rules, limit: &Limit) -> Result
 }
 
 /// Applies *before* once to all reads and, if `converging`, checks for cycles. Returns a violation
-/// if there is one. Fails if memory runs out.
-pub(super) fn single_round(graph: &Graph<'_>, converging: bool) -> Result<Option<Refutation>, Reason> {
+/// if there is one. Fails if memory runs out, or the check is cancelled.
+pub(super) fn single_round(graph: &Graph<'_>, converging: bool, limit: &Limit) -> Result<Option<Refutation>, Reason> {
     let mut inference = Inference::new(*graph);
     let no_edges = Edges::default();
     let order = match (Graph { edges: &no_edges, ..*graph }).order() {
         Ok(order) => order,
         Err(cycle) => return Ok(Some(inference.refutation(&Contradiction::Cycle(cycle)))),
     };
-    if let Some(contradiction) = inference.round(&no_edges, &order, Rules { reader: None, one_order: false })? {
+    if let Some(contradiction) = inference.round(&no_edges, &order, Rules { reader: None, one_order: false }, limit)? {
         return Ok(Some(inference.refutation(&contradiction)));
     }
     if !converging {
@@ -76,11 +74,11 @@ pub(super) fn single_round(graph: &Graph<'_>, converging: bool) -> Result<Option
 
 /// A causal order of all operations that also arbitrates concurrent writes, if that is possible.
 /// `None`: causality has a cycle, or memory ran out.
-pub(super) fn arbitrate(graph: &Graph<'_>) -> Option<Vec<u32>> {
+pub(super) fn arbitrate(graph: &Graph<'_>, limit: &Limit) -> Option<Vec<u32>> {
     let mut inference = Inference::new(*graph);
     let no_edges = Edges::default();
     let order = (Graph { edges: &no_edges, ..*graph }).order().ok()?;
-    match inference.round(&no_edges, &order, Rules { reader: None, one_order: false }) {
+    match inference.round(&no_edges, &order, Rules { reader: None, one_order: false }, limit) {
         Ok(None) => (Graph { edges: &inference.as_edges(), ..*graph }).order().ok().or(Some(order)),
         _ => Some(order),
     }
@@ -129,12 +127,19 @@ impl<'a> Inference<'a> {
     }
 
     /// Applies the rules once to the base graph and `edges`.
-    fn round(&mut self, edges: &Edges, order: &[u32], rules: Rules) -> Result<Option<Contradiction>, Reason> {
+    fn round(
+        &mut self,
+        edges: &Edges,
+        order: &[u32],
+        rules: Rules,
+        limit: &Limit,
+    ) -> Result<Option<Contradiction>, Reason> {
         let graph = Graph { edges, ..self.base };
-        let clocks = Clocks::from_graph(&graph, order)?;
+        let clocks = Clocks::from_graph(&graph, order, limit)?;
         let in_scope = |op: u32| rules.reader.is_none_or(|session| graph.sessions.session[op as usize] == session);
+        let running = || order.iter().copied().take_while(|_| limit.exceeded().is_none());
         let mut new = Vec::new();
-        let contradiction = overwritten(&graph, &clocks, order, in_scope, |read, over| {
+        let contradiction = overwritten(&graph, &clocks, running(), in_scope, |read, over| {
             let from = graph.from[read as usize];
             if from == INITIAL || clocks.ordered(from, over) {
                 return Some(Contradiction::Replaced { over, read });
@@ -145,10 +150,11 @@ impl<'a> Inference<'a> {
             None
         });
         if rules.one_order && contradiction.is_none() {
-            must_precede(&graph, &clocks, order, |read, write| {
+            must_precede(&graph, &clocks, running(), |read, write| {
                 new.push(InferredEdge { source: read, target: write, read });
             });
         }
+        poll(limit)?;
         new.sort_unstable();
         new.dedup_by_key(|edge| (edge.source, edge.target));
         self.rounds.push(self.edges.len());

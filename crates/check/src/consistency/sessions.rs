@@ -66,7 +66,7 @@ impl Sessions {
     }
 
     /// Restricts to these operations (ascending). A read whose write is dropped then reads nothing,
-    /// so call [`Sessions::closed`] first.
+    /// so call [`Sessions::closed`] first. Sessions and keys are numbered anew.
     pub fn only(&self, kept: &[u32]) -> Sessions {
         let position: BTreeMap<u32, u32> = kept.iter().enumerate().map(|(new, old)| (*old, new as u32)).collect();
         let new_index = |op: u32| if op == INITIAL { INITIAL } else { position.get(&op).copied().unwrap_or(NONE) };
@@ -75,15 +75,17 @@ impl Sessions {
         fn pick<T: Copy>(kept: &[u32], column: &[T]) -> Vec<T> {
             kept.iter().map(|op| column[*op as usize]).collect()
         }
+        let (session, sessions) = ranks(pick(kept, &self.session));
+        let (key, keys) = ranks(pick(kept, &self.key));
         Sessions {
             index: pick(kept, &self.index),
-            session: pick(kept, &self.session),
+            session,
             previous: kept.iter().enumerate().map(previous).collect(),
-            key: pick(kept, &self.key),
+            key,
             writes: pick(kept, &self.writes),
             from: kept.iter().map(|op| new_index(self.from[*op as usize])).collect(),
-            sessions: self.sessions,
-            keys: self.keys,
+            sessions,
+            keys,
             ambiguous: self.ambiguous.iter().filter_map(|(op, seen)| Some((*position.get(op)?, *seen))).collect(),
             optional: self.optional.iter().filter_map(|op| position.get(op).copied()).collect(),
             sets: if self.sets.is_empty() { Vec::new() } else { pick(kept, &self.sets) },
@@ -139,6 +141,18 @@ impl Sessions {
         sessions.optional = Vec::new();
         sessions
     }
+}
+
+/// Replaces each number by its rank, so that the tables of a small part are small. Also returns how
+/// many different numbers there are.
+fn ranks(mut numbers: Vec<u32>) -> (Vec<u32>, usize) {
+    let mut distinct = numbers.clone();
+    distinct.sort_unstable();
+    distinct.dedup();
+    for number in &mut numbers {
+        *number = distinct.partition_point(|smaller| smaller < number) as u32;
+    }
+    (numbers, distinct.len())
 }
 
 /// Whether a value is consistent with an observation.

@@ -83,6 +83,9 @@ fn decide(history: &History, options: &Options) -> Report {
     if super::is_linearizable(history, options) {
         return report;
     }
+    if let Some(reason) = options.limit.exceeded() {
+        return Report { verdict: Verdict::unknown(reason), ..report };
+    }
     let unknown = |reason| Report { verdict: Verdict::unknown(reason), ..report.clone() };
     let measured = match staleness(history) {
         Ok(measured) => measured,

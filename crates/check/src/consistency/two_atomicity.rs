@@ -35,6 +35,9 @@ fn decide(history: &History, options: &Options) -> Report {
     if super::is_linearizable(history, options) {
         return report;
     }
+    if let Some(reason) = options.limit.exceeded() {
+        return Report { verdict: Verdict::unknown(reason), ..report };
+    }
     let max_anomalies = options.anomalies.max(1);
     let invalid = |anomalies, broken| Report { verdict: Verdict::Invalid, anomalies, broken, ..report.clone() };
     let (_, thin_air) = Sessions::from_history(history);
@@ -95,7 +98,7 @@ fn explain_violation(history: &History, key: u32, small_witness: &[Cluster], lim
     };
     let mut work = MAX_SHRINK_WORK;
     let contradict = |indices: &[u32]| {
-        work = work.checked_sub(indices.len())?;
+        work = work.checked_sub(indices.len()).filter(|_| limit.exceeded().is_none())?;
         Some(contradict(indices))
     };
     let witness_ops = minimal(witness_ops, |indices| indices, contradict);

@@ -8,7 +8,7 @@
 use history::verdicts::{AnomalyType, Limit};
 
 use super::check_patterns;
-use super::clocks::{Clocks, Edges, Graph, Reason};
+use super::clocks::{Clocks, Edges, Graph, Reason, poll};
 use super::counterexample::{Argument, Refutation};
 use super::guarantees::{BySession, WriteSequences};
 use super::overwritten::Cursors;
@@ -24,7 +24,7 @@ pub static WRITES_FOLLOW_READS: Model = Model {
     decide: |history, options| check_patterns(history, options, "writes-follow-reads", refute),
 };
 
-fn refute(sessions: &Sessions, _limit: &Limit) -> Result<Option<Refutation>, Reason> {
+fn refute(sessions: &Sessions, limit: &Limit) -> Result<Option<Refutation>, Reason> {
     let reads = ReadGraph::from_sessions(sessions);
     let no_edges = Edges::default();
     let graph = Graph { sessions: &reads.graph, from: &reads.graph.from, edges: &no_edges };
@@ -35,11 +35,13 @@ fn refute(sessions: &Sessions, _limit: &Limit) -> Result<Option<Refutation>, Rea
             return Ok(Some(violation(Argument::cycle(path))));
         }
     };
-    let clocks = Clocks::from_graph(&graph, &order)?;
+    let clocks = Clocks::from_graph(&graph, &order, limit)?;
     let by_session = BySession::from_sessions(sessions);
     let writes = WriteSequences::from_sessions(sessions, &by_session);
     let seen = first_seen(sessions, &reads, &writes, &clocks);
-    Ok(WritesFollowReadsCheck { sessions, reads: &reads, graph, clocks: &clocks, writes: &writes, seen }.run(&order))
+    let check = WritesFollowReadsCheck { sessions, reads: &reads, graph, clocks: &clocks, writes: &writes, seen };
+    let refutation = check.run(order.into_iter().take_while(|_| limit.exceeded().is_none()));
+    poll(limit).map(|()| refutation)
 }
 
 fn violation(argument: Argument) -> Refutation {
@@ -115,7 +117,7 @@ struct WritesFollowReadsCheck<'a> {
 }
 
 impl WritesFollowReadsCheck<'_> {
-    fn run(&self, order: &[u32]) -> Option<Refutation> {
+    fn run(&self, order: impl Iterator<Item = u32>) -> Option<Refutation> {
         let width = self.clocks.width;
         let mut cursors = Cursors::new(self.sessions.keys, width, self.reads.ops.len());
         // Per key and chain: the joined clocks of the reads that preceded the visible writes.
@@ -123,7 +125,8 @@ impl WritesFollowReadsCheck<'_> {
         let mut slots = vec![NONE; self.sessions.keys * width];
         // The latest read of each (session, key).
         let mut previous_reads = std::collections::BTreeMap::<(u32, u32), u32>::new();
-        for &read in order {
+        let mut new_dependencies = Vec::new();
+        for read in order {
             let op = self.reads.ops[read as usize];
             let key = self.sessions.key[op as usize];
             let from = self.sessions.from[op as usize];
@@ -134,11 +137,14 @@ impl WritesFollowReadsCheck<'_> {
             }
             let dependencies = &mut dependencies[*slot as usize * width..][..width];
             let latest_reads = cursors.advance(key as usize, self.clocks, read, |earlier_read| {
-                let before = self.graph.from[earlier_read as usize];
-                if before < INITIAL {
+                new_dependencies.push(self.graph.from[earlier_read as usize]);
+            });
+            // The later reads come first, because their clocks cover most of the others.
+            for before in new_dependencies.drain(..).rev().filter(|before| *before < INITIAL) {
+                if dependencies[self.clocks.chain[before as usize] as usize] < self.clocks.position[before as usize] {
                     super::clocks::join(dependencies, self.clocks.row(before));
                 }
-            });
+            }
             if from == INITIAL {
                 if let Some(latest_read) = latest_reads.iter().find(|latest_read| **latest_read != NONE) {
                     return Some(self.initial_value_violation(*latest_read, read));

@@ -45,6 +45,11 @@ pub fn check(history: &NamedHistory, program: &mut dyn ModelProgram, scope: &Che
     }
     checker.check_rules();
     checker.verdict.undecided.extend(evidence::missing_answers(history, &description, scope));
+    if let Some(reason) = scope.options.limit.exceeded()
+        && !checker.verdict.undecided.iter().any(|undecided| undecided == reason)
+    {
+        checker.verdict.undecided.push(reason.into());
+    }
     checker.verdict.unchecked = scope.faults.as_deref().and_then(|it| evidence::unchecked_outcomes(history, it));
     checker.verdict
 }
@@ -80,7 +85,7 @@ impl CustomChecker<'_> {
         let description = self.description;
         let scope = self.scope;
         let input = std::cell::LazyCell::new(|| RuleInput::new(history, description, scope.faults.as_deref()));
-        for rule in &description.rules {
+        for rule in description.rules.iter().take_while(|_| scope.options.limit.exceeded().is_none()) {
             if rule.eventually && scope.lacks_end {
                 self.verdict.undecided.push(format!("the rule `{}` needs all final reads", rule.name));
                 continue;

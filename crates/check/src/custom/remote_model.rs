@@ -29,7 +29,7 @@ pub(crate) struct ModelContext {
     /// Whether the program takes the typed forms of values.
     pub takes_typed: bool,
     pub echoes: RefCell<Echoes>,
-    /// It gets the progress, in steps.
+    /// It gets the progress, in steps, and stops the fetching of further steps.
     pub limit: Limit,
 }
 
@@ -112,6 +112,9 @@ impl<'a> RemoteModel<'a> {
         let mut after = StateSet::new();
         for step in states.iter().map(|&state| ModelStep { state, call, answer }) {
             if !self.index_of.contains_key(&step) {
+                if let Some(reason) = self.context.limit.exceeded() {
+                    return Err(Undecided::Stopped(reason));
+                }
                 self.steps_left = self.steps_left.checked_sub(1).ok_or(Undecided::TooManyStates)?;
                 let fetched = self.fetch(step)?;
                 self.context.limit.advance(1);
@@ -129,6 +132,9 @@ impl<'a> RemoteModel<'a> {
     pub fn check_determinism(&mut self, count: usize) -> Result<(), ModelError> {
         let stride = self.fetched.len().div_ceil(count).max(1);
         for index in (0..self.fetched.len()).rev().step_by(stride) {
+            if self.context.limit.exceeded().is_some() {
+                break;
+            }
             let step = self.fetched[index].step;
             if self.fetch(step)? != self.fetched[index] {
                 return Err(ModelError::new(format!(

@@ -9,11 +9,11 @@
 //! then by search.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, BinaryHeap};
+use std::collections::BinaryHeap;
 
 use history::object::{NEVER, NOTHING, ObjectAction, Objects};
 use history::verdicts::sort::sort_nearly_sorted;
-use history::verdicts::{AnomalyType, Options};
+use history::verdicts::{AnomalyType, Limit, Options};
 
 use super::model::Counter;
 use super::search::decide as search;
@@ -40,7 +40,7 @@ pub static PN_COUNTER: Object = Object {
     name: "pn-counter",
     summary: "a read after all additions is the sum of all acknowledged and some of the unknown ones",
     exactness: Exactness::Conditions,
-    decide: |history, options| each_key(history, options, &check_convergence),
+    decide: |history, options| each_key(history, options, &|part| check_convergence(part, &options.limit)),
 };
 
 fn linearizable(history: &Objects, options: &Options) -> Findings {
@@ -204,29 +204,55 @@ impl IncrementWindows {
     }
 }
 
-/// The maximum number of distinct possible sums; beyond it only the bounds are checked.
-const MAX_SUMS: usize = 1 << 16;
+/// The maximum number of ranges of possible sums; beyond it only the bounds are checked.
+const MAX_SUM_RANGES: usize = 1 << 16;
 
-fn check_convergence(part: KeyHistory<'_>) -> Findings {
+/// The possible sums, as ascending inclusive ranges with gaps between them.
+struct PossibleSums(Vec<(i128, i128)>);
+
+impl PossibleSums {
+    /// The sums after an addition that may or may not have happened.
+    fn with_unknown(self, amount: i128) -> PossibleSums {
+        let shifted = self.0.iter().map(|(low, high)| (low + amount, high + amount));
+        let mut ranges: Vec<(i128, i128)> = self.0.iter().copied().chain(shifted).collect();
+        // The stable sort merges the two sorted halves in linear time.
+        ranges.sort();
+        ranges.dedup_by(|next, last| {
+            let touches = next.0 <= last.1 + 1;
+            if touches {
+                last.1 = last.1.max(next.1);
+            }
+            touches
+        });
+        PossibleSums(ranges)
+    }
+
+    fn contains(&self, sum: i128) -> bool {
+        let index = self.0.partition_point(|(_, high)| *high < sum);
+        self.0.get(index).is_some_and(|(low, _)| *low <= sum)
+    }
+}
+
+fn check_convergence(part: KeyHistory<'_>, limit: &Limit) -> Findings {
     let mut findings = Findings::default();
     let acknowledged = || part.succeeded(ObjectAction::Add).map(|(_, call)| call);
     let quiescent_from = acknowledged().map(|call| call.completed).max().unwrap_or(0);
     // A read that merely follows the last addition may still lag, if there are marked final reads.
     let quiescent_from = quiescent_from.max(part.history.settled.unwrap_or(0));
     let certain: i128 = acknowledged().map(|call| i128::from(call.argument)).sum();
-    let mut sums = Some(BTreeSet::from([certain]));
+    let mut sums = Some(PossibleSums(vec![(certain, certain)]));
     let mut low = certain;
     let mut high = certain;
     for (_, call) in part.possible(ObjectAction::Add).filter(|(_, call)| !call.is_ok()) {
         let amount = i128::from(call.argument);
         low += amount.min(0);
         high += amount.max(0);
-        let grown = sums.map(|sums| sums.iter().flat_map(|&sum| [sum, sum + amount]).collect::<BTreeSet<i128>>());
-        sums = grown.filter(|sums| sums.len() <= MAX_SUMS);
+        let grown = sums.map(|sums| sums.with_unknown(amount));
+        sums = grown.filter(|sums| sums.0.len() <= MAX_SUM_RANGES && limit.exceeded().is_none());
     }
     for (i, call) in part.succeeded(ObjectAction::Read).filter(|(_, call)| call.invoked >= quiescent_from) {
         let value = i128::from(call.result);
-        let possible = sums.as_ref().map_or((low..=high).contains(&value), |sums| sums.contains(&value));
+        let possible = sums.as_ref().map_or((low..=high).contains(&value), |sums| sums.contains(value));
         if !possible {
             let because = format!(
                 "all acknowledged additions make {certain}, and {value} cannot come of it and the unknown ones"

@@ -45,6 +45,10 @@ pub(super) fn each_element(part: KeyHistory<'_>, options: &Options) -> Findings 
     }
     let mut findings = Findings::default();
     for indices in unexplained.iter().filter(|indices| !indices.is_empty()) {
+        if let Some(reason) = options.limit.exceeded() {
+            findings.undecided(reason.to_string());
+            break;
+        }
         let is_shown = part.is_shown && findings.found.len() < options.anomalies;
         findings.extend(search(KeyHistory { indices, is_shown, ..part }, options, &Set, false));
     }

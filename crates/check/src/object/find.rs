@@ -112,7 +112,9 @@ impl<'a> KeyOrders<'a> {
             let flaw = replay::refute_some(self.history, self.first, &self.concatenated(), has_order)?;
             let index = self.key_index(self.history.calls.get(flaw.operation as usize).map_or(0, |call| call.key));
             // Earlier keys have passed the replay already.
-            if searched_before.replace(index).is_some_and(|before| before >= index) {
+            if searched_before.replace(index).is_some_and(|before| before >= index)
+                || options.limit.exceeded().is_some()
+            {
                 return Some(flaw);
             }
             let part = KeyHistory { history: self.history, indices: &self.keys[index] };

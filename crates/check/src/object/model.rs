@@ -6,36 +6,42 @@ use std::hash::Hash;
 
 use crate::search::{Budget, IntervalOf, SearchResult, SequentialModel};
 use history::object::{NOTHING, ObjectAction};
+use verifier::definition::ObjectState;
 
-use super::search::{ObjectCall, by_search};
-use super::{Exactness, Object, fifo, priority, stack};
+use super::search::{ObjectCall, by_search, decide_container};
+use super::{Exactness, Object, each_key, fifo, priority, stack};
 
-macro_rules! searched {
-    ($(#[doc = $doc:literal])+ $object:ident, $name:literal, $summary:literal, $model:expr, owned: $owned:literal) => {
-        $(#[doc = $doc])+
-        pub static $object: Object = Object {
-            name: $name,
-            summary: $summary,
-            exactness: Exactness::Exact,
-            decide: |history, options| by_search(history, options, &$model, $owned),
-        };
-    };
-}
+/// A stack.
+pub static STACK: Object = Object {
+    name: "stack",
+    summary: "a pop returns the value that was pushed last and not popped yet, linearizably",
+    exactness: Exactness::Exact,
+    decide: |history, options| each_key(history, options, &|part| decide_container(part, options, Stack)),
+};
 
-searched!(
-    /// A stack.
-    STACK, "stack", "a pop returns the value that was pushed last and not popped yet, linearizably", ContainerModel(Stack), owned: false);
-searched!(
-    /// A priority queue.
-    PRIORITY_QUEUE, "priority-queue", "a dequeue returns the least value in the queue, linearizably", ContainerModel(PriorityQueue), owned: false);
-searched!(
-    /// A lock that anyone may release, as in Knossos.
-    MUTEX, "mutex", "a lock is acquired only when it is free and released only when it is held", Mutex, owned: false);
+/// A priority queue.
+pub static PRIORITY_QUEUE: Object = Object {
+    name: "priority-queue",
+    summary: "a dequeue returns the least value in the queue, linearizably",
+    exactness: Exactness::Exact,
+    decide: |history, options| each_key(history, options, &|part| decide_container(part, options, PriorityQueue)),
+};
+
+/// A lock that anyone may release, as in Knossos.
+pub static MUTEX: Object = Object {
+    name: "mutex",
+    summary: "a lock is acquired only when it is free and released only when it is held",
+    exactness: Exactness::Exact,
+    decide: |history, options| by_search(history, options, &Mutex, false),
+};
 
 /// A collection that returns values in an order of its own.
 pub trait Container {
     /// The state of the collection.
     type Values: Clone + Default + Eq + Hash;
+
+    /// The empty collection in the verifier's definition.
+    fn definition() -> ObjectState;
 
     /// Inserts `value`.
     fn put(values: &mut Self::Values, value: i64);
@@ -99,6 +105,10 @@ pub struct Fifo;
 impl Container for Fifo {
     type Values = VecDeque<i64>;
 
+    fn definition() -> ObjectState {
+        ObjectState::Queue(VecDeque::new())
+    }
+
     fn put(values: &mut VecDeque<i64>, value: i64) {
         values.push_back(value);
     }
@@ -118,6 +128,10 @@ pub struct Stack;
 impl Container for Stack {
     type Values = Vec<i64>;
 
+    fn definition() -> ObjectState {
+        ObjectState::Stack(Vec::new())
+    }
+
     fn put(values: &mut Vec<i64>, value: i64) {
         values.push(value);
     }
@@ -136,6 +150,10 @@ pub struct PriorityQueue;
 
 impl Container for PriorityQueue {
     type Values = BTreeMap<i64, u32>;
+
+    fn definition() -> ObjectState {
+        ObjectState::Least(BTreeMap::new())
+    }
 
     fn put(values: &mut BTreeMap<i64, u32>, value: i64) {
         *values.entry(value).or_insert(0) += 1;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use crate::search::{Interval, Linearization, SequentialModel, linearize};
 use history::object::{Call, NEVER, ObjectAction, Objects};
-use history::verdicts::{AnomalyLocation, Options};
+use history::verdicts::{AnomalyLocation, Limit, Options};
 
 use super::needs::{possible_sources, shrink_with_needs};
 use super::search::conclude;
@@ -43,8 +43,8 @@ pub fn decide(history: &Objects, options: &Options, initial: Option<i64>) -> Fin
     let shrink = || {
         let parts =
             |(i, sources): (u32, Vec<u32>)| [Vec::new(), sources.into_iter().chain([i]).map(|i| 2 * i).collect()];
-        let needs: Vec<Vec<u32>> = (0..).zip(transactions.sources(&indices)).flat_map(parts).collect();
-        shrink_with_needs(&needs, contradicts).into_iter().map(|part| part / 2).collect()
+        let needs: Vec<Vec<u32>> = (0..).zip(transactions.sources(&indices, &options.limit)).flat_map(parts).collect();
+        shrink_with_needs(&needs, &options.limit, contradicts).into_iter().map(|part| part / 2).collect()
     };
     conclude(history, linearize(&model, &intervals, options), &indices, AnomalyLocation::WholeHistory, shrink)
 }
@@ -111,7 +111,7 @@ impl<'a> MultiRegisterHistory<'a> {
     }
 
     /// Per transaction: the transactions that may have written the values that it read.
-    fn sources(&self, indices: &[usize]) -> Vec<Vec<u32>> {
+    fn sources(&self, indices: &[usize], limit: &Limit) -> Vec<Vec<u32>> {
         let mut writers: BTreeMap<(u32, i64), Vec<u32>> = BTreeMap::new();
         for (at, &i) in indices.iter().enumerate() {
             for (_, key, value) in self.accesses(&self.history.calls[i]).filter(|(writes, ..)| *writes) {
@@ -119,6 +119,9 @@ impl<'a> MultiRegisterHistory<'a> {
             }
         }
         let sources_of = |&i: &usize| {
+            if limit.exceeded().is_some() {
+                return Vec::new();
+            }
             let reads = self.accesses(&self.history.calls[i]).filter(|(writes, ..)| !writes);
             let call = |at: u32| &self.history.calls[indices[at as usize]];
             let writes = reads.filter_map(|(_, key, value)| writers.get(&(key, value)));

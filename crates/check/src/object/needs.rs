@@ -5,16 +5,17 @@ use std::collections::BTreeSet;
 
 use crate::search::minimal;
 use history::object::Call;
+use history::verdicts::Limit;
 
 /// The total number of operations searched while shrinking one witness.
 const MAX_SHRINK_WORK: usize = 1_000_000;
 
 /// Returns the ascending indices of a smaller violation. `needs[i]` lists the operations that must
-/// stay with operation `i`.
-pub(super) fn shrink_with_needs(needs: &[Vec<u32>], contradicts: impl Fn(&[u32]) -> bool) -> Vec<u32> {
+/// stay with operation `i`. It may lack some once `limit` has stopped the check.
+pub(super) fn shrink_with_needs(needs: &[Vec<u32>], limit: &Limit, contradicts: impl Fn(&[u32]) -> bool) -> Vec<u32> {
     let mut work = MAX_SHRINK_WORK;
     let contradicts = |indices: &[u32]| {
-        work = work.checked_sub(indices.len() + 1)?;
+        work = work.checked_sub(indices.len() + 1).filter(|_| limit.exceeded().is_none())?;
         Some(contradicts(indices))
     };
     minimal((0..needs.len() as u32).collect(), |indices| closure(needs, indices), contradicts)

@@ -22,8 +22,8 @@ use history::verdicts::prefetch::prefetch_for_write;
 use history::verdicts::sort::sort_nearly_sorted;
 use history::verdicts::{AnomalyType, Options};
 
-use super::model::{ContainerModel, Fifo};
-use super::search::decide as search;
+use super::model::Fifo;
+use super::search::decide_container;
 use super::values::Values;
 use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
@@ -38,7 +38,7 @@ pub static FIFO_QUEUE: Object = Object {
 fn decide(history: &Objects, options: &Options) -> Findings {
     each_key(history, options, &|part| match Queue::gather(part) {
         Some(queue) => queue.check_key(),
-        None => search(part, options, &ContainerModel(Fifo), false),
+        None => decide_container(part, options, Fifo),
     })
 }
 

@@ -5,6 +5,7 @@ use base::Time;
 use history::object::{Call, NEVER, ObjectAction, Objects};
 use history::verdicts::{AnomalyLocation, AnomalyType, Options};
 
+use super::model::{Container, ContainerModel};
 use super::{Findings, KeyHistory, each_key, shrink};
 
 /// The input of a call: process, action and argument. The process is 0 if it does not matter.
@@ -23,15 +24,46 @@ pub(crate) fn decide<M>(part: KeyHistory<'_>, options: &Options, model: &M, owne
 where
     M: SequentialModel<Call = ObjectCall, Answer = Vec<i64>> + Sync,
 {
+    decide_with_replay(part, options, model, owned, &|intervals, order| {
+        verifier::object::refute_order(model, intervals, order)
+    })
+}
+
+/// Checks one key of a container. Each step of a model copies the state, so the order is replayed by
+/// the verifier's definition, which changes it in place.
+pub(crate) fn decide_container<C: Container + Sync>(part: KeyHistory<'_>, options: &Options, container: C) -> Findings {
+    decide_with_replay(part, options, &ContainerModel(container), false, &|_, order| {
+        let calls = part.happened().map(|(_, call)| Call { key: 0, ..*call }).collect();
+        let flaw = verifier::replay::refute(&Objects { calls, ..Objects::default() }, &C::definition(), order);
+        flaw.map(|flaw| flaw.why)
+    })
+}
+
+/// Says why an order does not explain the operations, if it does not.
+type Replay<'a> = &'a dyn Fn(&[Interval<ObjectCall, Vec<i64>>], &[u32]) -> Option<String>;
+
+fn decide_with_replay<M>(
+    part: KeyHistory<'_>,
+    options: &Options,
+    model: &M,
+    owned: bool,
+    replay: Replay<'_>,
+) -> Findings
+where
+    M: SequentialModel<Call = ObjectCall, Answer = Vec<i64>> + Sync,
+{
     let (mut indices, mut intervals): (Vec<usize>, Vec<IntervalOf<M>>) =
         part.happened().map(|(i, call)| (i, interval(part.history, call, owned))).unzip();
     options.limit.expect(intervals.len() as u64);
+    let mut has_lost_value = false;
     let result = match model.search(&intervals, &options.into()) {
         Some(SearchResult::Order(order)) => Linearization::Order(order),
         Some(SearchResult::GaveUp { at, reason }) => Linearization::Undecided { from: 0, at, reason },
         Some(SearchResult::None) if !part.is_shown => Linearization::Contradiction { at: 0, operation: 0 },
         Some(SearchResult::None) => {
-            let kept = shrink::to_few_values(model, &intervals, options);
+            let lost_value = shrink::to_lost_value(model, &intervals, options);
+            has_lost_value = lost_value.is_some();
+            let kept = lost_value.unwrap_or_else(|| shrink::to_few_values(model, &intervals, options));
             (indices, intervals) = kept.into_iter().map(|at| (indices[at], intervals[at].clone())).unzip();
             linearize(model, &intervals, options)
         }
@@ -41,7 +73,7 @@ where
     let mut witness = Vec::new();
     match &result {
         Linearization::Order(order) => {
-            let flaw = options.recheck.then(|| verifier::object::refute_order(model, &intervals, order)).flatten();
+            let flaw = options.recheck.then(|| replay(&intervals, order)).flatten();
             flaw.into_iter().for_each(|flaw| findings.bug(flaw));
             if options.certificate {
                 findings.certify(part.key, order.iter().map(|i| indices[*i as usize] as u32));
@@ -57,6 +89,9 @@ where
         _ => {}
     }
     findings.extend(conclude(part.history, result, &indices, part.location(), || witness));
+    if let Some(found) = findings.found.first_mut().filter(|_| has_lost_value) {
+        found.because += "; more values are missing than the operations with unknown outcome can have removed";
+    }
     findings
 }
 

@@ -16,6 +16,35 @@ const FEW_VALUES: usize = 64;
 /// The shrinking budget per witness, in operations searched, on top of 10 × the history length.
 const MAX_SHRINK_WORK: usize = 200_000;
 
+/// The indices of a container's operations, grouped by value.
+struct ValueGroups {
+    /// In order of their first operation. An empty removal is a group of its own.
+    groups: Vec<Vec<usize>>,
+    /// The operations with unknown outcome and no value, which may have removed any value.
+    unknown: Vec<usize>,
+}
+
+impl ValueGroups {
+    /// `None`: there are only a few values.
+    fn from_operations<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>]) -> Option<ValueGroups> {
+        let mut groups = Vec::<Vec<usize>>::new();
+        let mut unknown = Vec::new();
+        let mut by_value = BTreeMap::new();
+        for (i, operation) in operations.iter().enumerate() {
+            match model.value(&operation.call, operation.answer.as_ref()) {
+                None if operation.answer.is_none() => unknown.push(i),
+                None => groups.push(vec![i]),
+                Some(value) => {
+                    let group = *by_value.entry(value).or_insert(groups.len());
+                    groups.resize_with(groups.len().max(group + 1), Vec::new);
+                    groups[group].push(i);
+                }
+            }
+        }
+        (by_value.len() > FEW_VALUES).then_some(ValueGroups { groups, unknown })
+    }
+}
+
 /// Shrinks a container's violation to the operations on a few values, and returns their indices.
 /// Operations with unknown outcome and no value are kept, because they may have removed any value.
 pub(super) fn to_few_values<M: SequentialModel>(
@@ -23,26 +52,38 @@ pub(super) fn to_few_values<M: SequentialModel>(
     operations: &[IntervalOf<M>],
     options: &Options,
 ) -> Vec<usize> {
-    let mut groups = Vec::<Vec<usize>>::new();
-    let mut unknown = Vec::new();
-    let mut by_value = BTreeMap::new();
-    for (i, operation) in operations.iter().enumerate() {
-        match model.value(&operation.call, operation.answer.as_ref()) {
-            None if operation.answer.is_none() => unknown.push(i),
-            None => groups.push(vec![i]),
-            Some(value) => {
-                let group = *by_value.entry(value).or_insert(groups.len());
-                groups.resize_with(groups.len().max(group + 1), Vec::new);
-                groups[group].push(i);
-            }
-        }
-    }
-    if by_value.len() <= FEW_VALUES {
+    let Some(ValueGroups { groups, unknown }) = ValueGroups::from_operations(model, operations) else {
         return (0..operations.len()).collect();
-    }
+    };
     minimize_groups(&groups, &unknown, options, |kept| {
         model.search(&select(operations, kept), &options.into()) == Some(SearchResult::None)
     })
+}
+
+/// Shrinks a container's violation if its only cause is that more values are missing than the unknown
+/// operations can have removed. The proof has all of those values, so only the first unexplained
+/// removal and the latest missing value in its way are kept. Returns their indices.
+pub(super) fn to_lost_value<M>(model: &M, operations: &[IntervalOf<M>], options: &Options) -> Option<Vec<usize>>
+where
+    M: SequentialModel<Call = ObjectCall, Answer = Vec<i64>>,
+{
+    let ValueGroups { groups, unknown } = ValueGroups::from_operations(model, operations)?;
+    if unknown.is_empty() {
+        return None;
+    }
+    let search = |indices: &[usize]| model.search(&select(operations, indices), &options.into());
+    let is_never_removed = |group: &Vec<usize>| group.iter().all(|&i| is_insertion(operations[i].call.1));
+    let (never_removed, others): (Vec<_>, Vec<_>) = groups.into_iter().partition(is_never_removed);
+    if !matches!(search(&others.concat()), Some(SearchResult::Order(_))) {
+        return None;
+    }
+    let Linearization::Contradiction { operation, .. } = linearize(model, operations, options) else { return None };
+    let removal = others.iter().find(|group| group.contains(&(operation as usize)))?;
+    let latest_first = never_removed.iter().rev().take_while(|_| options.limit.exceeded().is_none());
+    let mut candidates = latest_first.map(|insertions| [&insertions[..], removal].concat());
+    let mut kept = candidates.find(|candidate| search(candidate) == Some(SearchResult::None))?;
+    kept.sort_unstable();
+    Some(kept)
 }
 
 /// A small witness of operations that no order explains.
@@ -54,8 +95,10 @@ where
     let is_lock = operations.iter().any(|operation| operation.call.1 == ObjectAction::Acquire);
     let all = (0..operations.len()).collect();
     let kept = if is_lock { without_pairs(model, operations, all, options) } else { all };
-    let shrunk = contradiction(model, &select(operations, &kept), options).unwrap_or_default();
-    let kept = shrunk.into_iter().map(|at| kept[at as usize]).collect();
+    let kept = match contradiction(model, &select(operations, &kept), options) {
+        Some(shrunk) => shrunk.into_iter().map(|at| kept[at as usize]).collect(),
+        None => kept,
+    };
     without_pairs(model, operations, kept, options).into_iter().map(|i| i as u32).collect()
 }
 

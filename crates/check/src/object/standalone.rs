@@ -26,6 +26,9 @@ pub(super) fn complete(history: &Objects, object: &Object, findings: &mut Findin
         let mut work_left = MAX_SHRINK_WORK;
         let kind = found.kind;
         let mut reproduces = |indices: &[u32]| {
+            if options.limit.exceeded().is_some() {
+                return None;
+            }
             let trial = trial.get_or_insert_with(|| history.clone());
             let mut indices = indices.to_vec();
             indices.sort_unstable();
@@ -39,6 +42,7 @@ pub(super) fn complete(history: &Objects, object: &Object, findings: &mut Findin
         }
         let near = NEIGHBOURHOODS
             .iter()
+            .take_while(|_| options.limit.exceeded().is_none())
             .map(|size| nearest(history, found, *size))
             .find(|near| reproduces(near) == Some(true));
         let minimized = near.map(|near| minimal(near, |indices| indices, reproduces));

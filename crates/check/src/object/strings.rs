@@ -5,13 +5,13 @@
 //! string is the one state `LOST`, in which reads fail until the next put. Without puts, the string
 //! must pass through the longest read, so the reads fix the order of the appends.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::BuildHasherDefault;
 
-use crate::search::{Interval, Linearization, SequentialModel, linearize};
+use crate::search::{Interval, Linearization, Map, SequentialModel, linearize};
 use base::Fingerprint;
 use history::object::{Call, NOTHING, ObjectAction, Objects};
-use history::verdicts::Options;
+use history::verdicts::{Limit, Options};
 
 use super::needs::{possible_sources, shrink_with_needs};
 use super::search::{ObjectCall, conclude, interval};
@@ -38,8 +38,9 @@ fn check_key(part: KeyHistory<'_>, options: &Options) -> Findings {
         let subset: Vec<usize> = subset.iter().map(|&i| indices[i as usize]).collect();
         matches!(search(&subset), Linearization::Contradiction { .. })
     };
-    let shrink =
-        || if part.is_shown { shrink_with_needs(&sources(history, &indices), contradicts) } else { Vec::new() };
+    let limit = &options.limit;
+    let witness = || shrink_with_needs(&sources(history, &indices, limit), limit, contradicts);
+    let shrink = || if part.is_shown { witness() } else { Vec::new() };
     let result = match search(&indices) {
         // The search uses future reads, so the violation is only certain after the last read.
         Linearization::Contradiction { operation, .. } => {
@@ -57,23 +58,51 @@ fn is_get(call: &Call) -> bool {
 }
 
 /// Per get: the operations that may have contributed to its result.
-fn sources(history: &Objects, indices: &[usize]) -> Vec<Vec<u32>> {
+fn sources(history: &Objects, indices: &[usize], limit: &Limit) -> Vec<Vec<u32>> {
     let written =
         |i: usize| (history.calls[i].action != ObjectAction::Get).then(|| text(history, history.calls[i].argument));
     let pieces: Vec<Option<String>> = indices.iter().map(|&i| written(i)).collect();
+    let index = PieceIndex::from_pieces(&pieces);
     let sources_of = |&i: &usize| {
-        if !is_get(&history.calls[i]) {
+        if !is_get(&history.calls[i]) || limit.exceeded().is_some() {
             return Vec::new();
         }
         let seen = text(history, history.calls[i].result);
-        let is_substring =
-            |(_, piece): &(usize, &Option<String>)| piece.as_ref().is_some_and(|piece| seen.contains(piece));
-        let writes: Vec<u32> = pieces.iter().enumerate().filter(is_substring).map(|(i, _)| i as u32).collect();
+        let writes = index.writes_within(&seen);
         let call = |at: u32| &history.calls[indices[at as usize]];
         let is_prefix = |at: u32| pieces[at as usize].as_ref().is_some_and(|piece| seen.starts_with(piece));
         possible_sources(&history.calls[i], &writes, call, |at| call(at).action == ObjectAction::Put && is_prefix(at))
     };
     indices.iter().map(sources_of).collect()
+}
+
+/// The strings that were put or appended, and their writes.
+#[derive(Default)]
+struct PieceIndex<'a> {
+    writes: Map<&'a [u8], Vec<u32>>,
+    lengths: BTreeSet<usize>,
+}
+
+impl<'a> PieceIndex<'a> {
+    fn from_pieces(pieces: &'a [Option<String>]) -> PieceIndex<'a> {
+        let mut index = PieceIndex::default();
+        for (piece, write) in pieces.iter().zip(0..) {
+            let Some(piece) = piece else { continue };
+            index.writes.entry(piece.as_bytes()).or_default().push(write);
+            index.lengths.insert(piece.len());
+        }
+        index
+    }
+
+    /// The writes of all substrings of `seen`, ascending.
+    fn writes_within(&self, seen: &str) -> Vec<u32> {
+        let substrings = |length: usize| (length..=seen.len()).map(move |end| &seen.as_bytes()[end - length..end]);
+        let candidates = self.lengths.range(..=seen.len()).copied().flat_map(substrings);
+        let pieces: BTreeSet<&[u8]> = candidates.filter(|candidate| self.writes.contains_key(candidate)).collect();
+        let mut writes: Vec<u32> = pieces.iter().flat_map(|piece| &self.writes[piece]).copied().collect();
+        writes.sort_unstable();
+        writes
+    }
 }
 
 fn text(history: &Objects, value: i64) -> String {

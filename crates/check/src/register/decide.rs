@@ -123,7 +123,8 @@ impl ShardChecker<'_> {
                     // The last few operations usually suffice, and are quick to shrink.
                     let lengths = [32, 256, 2048].into_iter().filter(|len| *len < end);
                     let mut tails = lengths.map(|len| &indices[end - len..end]);
-                    let suspects = tails.find(|tail| witness::is_contradiction(self.columns, &indices, tail));
+                    let limit = &self.options.limit;
+                    let suspects = tails.find(|tail| witness::is_contradiction(self.columns, &indices, tail, limit));
                     let suspects = suspects.unwrap_or(&indices[..end]).to_vec();
                     self.mark_invalid(key, AnomalyType::NoOrder, Suspects::Named(suspects));
                 }

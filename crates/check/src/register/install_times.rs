@@ -99,7 +99,7 @@ impl ShardChecker<'_> {
         let until = nearby.iter().map(|&id| self.clusters.all[id as usize].s).max().unwrap_or(0);
         let missed = nearby.iter().flat_map(|&id| misses.of(id)).filter(|&i| self.columns.sent[i] <= until);
         suspects.extend(missed.map(|i| i as u32));
-        if witness::is_contradiction(self.columns, self.operations_of_key(key), &suspects) {
+        if witness::is_contradiction(self.columns, self.operations_of_key(key), &suspects, &self.options.limit) {
             self.mark_invalid(key, AnomalyType::NoOrder, Suspects::Named(suspects))
         } else {
             self.clusters.keys[key as usize].ambiguous = true

@@ -10,9 +10,9 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::report::{Anomaly, explain, picture};
-use crate::search::minimal;
+use crate::search::{Budget, minimal};
 use history::verdicts::sort::{sort_by_key, sort_nearly_sorted};
-use history::verdicts::{AnomalyType, Verdict};
+use history::verdicts::{AnomalyType, Limit, Verdict};
 use history::{Columns, Function, History, NIL, Outcome};
 
 use crate::register::exact::{self, Op, SearchOutcome, Step};
@@ -24,23 +24,30 @@ const BUDGET: usize = 1_000_000;
 const MAX_SHRINK_WORK: usize = 1_000_000;
 /// The search budget while shrinking. A piece stays if removing it makes the rest hard to decide.
 const SHRINK_BUDGET: usize = 2_000;
+/// So few suspects are confirmed and shrunk even if the check is stopped. That is quick, and it keeps
+/// the violation of one key when the search of another key has used up the time.
+const FEW_SUSPECTS: usize = 64;
 
 /// Shrinks the suspects of one key, and confirms the result by the exact search, which shares no
 /// reasoning with the zones. `Err`: it is not a violation; the key is undecided and assize has a
 /// bug.
-pub fn confirm(history: &History, kind: AnomalyType, suspects: &[u32]) -> Result<Anomaly, Verdict> {
+pub fn confirm(history: &History, kind: AnomalyType, suspects: &[u32], limit: &Limit) -> Result<Anomaly, Verdict> {
     let columns = &history.operations;
     let Some(&first) = suspects.first() else {
         return Err(Verdict::bug("a contradiction without operations"));
     };
     let key = columns.key[first as usize];
     let of_key = (0..columns.len() as u32).filter(|&i| columns.key[i as usize] == key);
-    let (mut shrinker, start) = WitnessShrinker::with_suspects(columns, of_key, suspects);
+    let (mut shrinker, start) = WitnessShrinker::with_suspects(columns, of_key, suspects, limit);
     if !shrinker.is_contradiction(&start) {
-        return Err(Verdict::unknown(format!("a suspected {} could not be confirmed by search", kind.title())));
+        let unconfirmed = format!("a suspected {} could not be confirmed by search", kind.title());
+        return Err(Verdict::unknown(limit.exceeded().unwrap_or(&unconfirmed)));
     }
-    shrinker.budget = SHRINK_BUDGET;
+    shrinker.budget.configurations = SHRINK_BUDGET;
     let witness = shrinker.with_last_write(shrinker.shrink(start));
+    if let Some(reason) = limit.exceeded().filter(|_| witness.len() > FEW_SUSPECTS) {
+        return Err(Verdict::unknown(reason));
+    }
     let mut indices: BTreeSet<u32> = witness.iter().map(|op| op.index).collect();
     let checked: Vec<u32> = indices.iter().copied().collect();
     if verifier::witness::register_contradicts(columns, &checked) == Some(false) {
@@ -67,8 +74,8 @@ pub fn confirm(history: &History, kind: AnomalyType, suspects: &[u32]) -> Result
 }
 
 /// Whether a short search shows `suspects` to be a violation. `of_key`: all operations of the key.
-pub fn is_contradiction(columns: &Columns, of_key: &[u32], suspects: &[u32]) -> bool {
-    let (shrinker, start) = WitnessShrinker::with_suspects(columns, of_key.iter().copied(), suspects);
+pub fn is_contradiction(columns: &Columns, of_key: &[u32], suspects: &[u32], limit: &Limit) -> bool {
+    let (shrinker, start) = WitnessShrinker::with_suspects(columns, of_key.iter().copied(), suspects, limit);
     shrinker.is_contradiction(&start)
 }
 
@@ -99,8 +106,8 @@ struct WitnessShrinker {
     /// (value written, index of the mutation), sorted by value.
     by_value: Vec<(u64, u32)>,
     work: Cell<usize>,
-    /// Configurations of one search.
-    budget: usize,
+    /// The budget of one search.
+    budget: Budget,
 }
 
 impl WitnessShrinker {
@@ -109,10 +116,12 @@ impl WitnessShrinker {
         columns: &Columns,
         of_key: impl Iterator<Item = u32>,
         suspects: &[u32],
+        limit: &Limit,
     ) -> (WitnessShrinker, Vec<Op>) {
         let mutations =
             of_key.filter_map(|i| Op::from_columns(columns, i)).filter(|op| op.step.sets().is_some()).collect();
-        let shrinker = WitnessShrinker::new(mutations);
+        let limit = if suspects.len() <= FEW_SUSPECTS { Limit::default() } else { limit.clone() };
+        let shrinker = WitnessShrinker::new(mutations, limit);
         let mut start: Vec<Op> = suspects.iter().filter_map(|&i| Op::from_columns(columns, i)).collect();
         let sources: Vec<Op> = start.iter().flat_map(|op| shrinker.sources(op)).collect();
         start.extend(sources);
@@ -120,11 +129,12 @@ impl WitnessShrinker {
         (shrinker, start)
     }
 
-    fn new(mut mutations: Vec<Op>) -> WitnessShrinker {
+    fn new(mut mutations: Vec<Op>, limit: Limit) -> WitnessShrinker {
         mutations.sort_unstable_by_key(|op| op.sent);
         let mut by_value: Vec<(u64, u32)> = mutations.iter().filter_map(|op| op.step.sets()).zip(0..).collect();
         sort_nearly_sorted(&mut by_value, |entry| *entry);
-        WitnessShrinker { mutations, by_value, work: Cell::new(MAX_SHRINK_WORK), budget: BUDGET }
+        let budget = Budget { configurations: BUDGET, limit };
+        WitnessShrinker { mutations, by_value, work: Cell::new(MAX_SHRINK_WORK), budget }
     }
 
     /// The mutations that may have written a value.
@@ -142,9 +152,9 @@ impl WitnessShrinker {
     }
 
     /// The writes that an operation can have seen, or else the nearest write of its value; and the
-    /// mutation that rules out older ones.
+    /// mutation that rules out older ones. Empty once the check is stopped.
     fn sources(&self, op: &Op) -> Vec<Op> {
-        let Some(value) = op.step.needs() else { return Vec::new() };
+        let Some(value) = op.step.needs().filter(|_| !self.is_stopped()) else { return Vec::new() };
         if self.writers_of(value).nth(1).is_none() {
             return self.writers_of(value).copied().collect();
         }
@@ -182,7 +192,7 @@ impl WitnessShrinker {
 
     /// A smaller violation among `ops`, with the writes that it depends on.
     fn shrink(&self, ops: Vec<Op>) -> Vec<Op> {
-        let contradicts = |ops: &[Op]| (self.work.get() > 0).then(|| self.is_contradiction(ops));
+        let contradicts = |ops: &[Op]| (self.work.get() > 0 && !self.is_stopped()).then(|| self.is_contradiction(ops));
         minimal(ops, |ops| self.with_sources(ops), contradicts)
     }
 
@@ -274,7 +284,11 @@ impl WitnessShrinker {
             step => step,
         };
         let ops: Vec<Op> = ops.iter().map(|op| Op { step: step(op), ..*op }).collect();
-        matches!(exact::search(&ops, NIL, self.budget), SearchOutcome::None { .. })
+        !self.is_stopped() && matches!(exact::search(&ops, NIL, self.budget.clone()), SearchOutcome::None { .. })
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.budget.limit.exceeded().is_some()
     }
 }
 
@@ -299,7 +313,7 @@ mod tests {
             if !suspects.is_empty() && brute::linearizable(&operations) {
                 parts += 1;
                 let said: Vec<_> = (0..columns.len() as u32).filter_map(|i| Op::from_columns(&columns, i)).collect();
-                assert!(!is_contradiction(&columns, &all, &suspects), "{suspects:?} {said:#?}");
+                assert!(!is_contradiction(&columns, &all, &suspects, &Limit::default()), "{suspects:?} {said:#?}");
             }
         }
         assert!(parts > 30_000, "{parts}");

@@ -1,7 +1,7 @@
 //! What a check returns: the verdict, the anomalies with their witnesses, and the proof.
 
 use history::Operation;
-use history::verdicts::{AnomalyFacts, AnomalyLocation, AnomalyType, Commits, TxnAnomaly, Verdict};
+use history::verdicts::{AnomalyFacts, AnomalyLocation, AnomalyType, Commits, Limit, TxnAnomaly, Verdict};
 
 /// The result of a check.
 #[derive(Clone, Debug, PartialEq)]
@@ -127,6 +127,15 @@ impl Anomaly {
 }
 
 impl Report {
+    /// Turns `valid` into `unknown` if `limit` has stopped the check. A recheck that was cut short has
+    /// found no bug either, so that verdict gets the limit's reason too.
+    pub fn unless_stopped(self, limit: &Limit) -> Report {
+        match limit.exceeded() {
+            Some(reason) if self.verdict.is_bug() => Report::new(self.model, Verdict::unknown(reason), self.operations),
+            reason => self.unless_unobserved(|| reason.map(str::to_string)),
+        }
+    }
+
     /// Turns `valid` into `unknown` if `why` gives a reason why the history proves nothing.
     pub fn unless_unobserved(mut self, why: impl FnOnce() -> Option<String>) -> Report {
         let Some(reason) = (self.verdict == Verdict::Valid).then(why).flatten() else { return self };

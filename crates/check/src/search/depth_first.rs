@@ -80,7 +80,7 @@ pub fn linearize_best_first<M: SequentialModel>(
 }
 
 /// The first return at which a non-linearizable history becomes so. Linearizability is
-/// prefix-closed, so bisection finds it.
+/// prefix-closed, so bisection finds it. If the limit stops that, the result may be a later return.
 fn first_failing_return<M: SequentialModel>(model: &M, operations: &[IntervalOf<M>], budget: &Budget) -> (u64, u32) {
     let returned = |(i, op): (usize, &IntervalOf<M>)| op.completed.map(|completed| (completed, i as u32));
     let mut returns: Vec<(u64, u32)> = operations.iter().enumerate().filter_map(returned).collect();
@@ -93,7 +93,7 @@ fn first_failing_return<M: SequentialModel>(model: &M, operations: &[IntervalOf<
         });
         model.search(&until.collect::<Vec<_>>(), budget) != Some(SearchResult::None)
     };
-    let at = returns.partition_point(explained);
+    let at = returns.partition_point(|last| budget.limit.exceeded().is_some() || explained(last));
     returns.get(at).or(returns.last()).copied().unwrap_or_default()
 }
 

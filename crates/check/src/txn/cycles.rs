@@ -86,7 +86,9 @@ pub fn cycles(transactions: &Transactions, live: &[bool], placed: &[bool], edges
         if variant == Variant::Realtime && !transactions.timed {
             break;
         }
-        unsorted.search(transactions, variant, &mut cycles, limit);
+        if unsorted.search(transactions, variant, &mut cycles, limit).is_none() {
+            cycles.undecided.extend(CLASSES.iter().map(|class| (*class, variant)));
+        }
     }
     let all = CycleGraph::from_edges(unsorted.nodes, unsorted.transactions.len(), unsorted.edges);
     cycles.components = unsorted.transactions.into_iter().zip(components(&all.adjacency)).collect();
@@ -145,20 +147,19 @@ impl UnsortedGraph {
         }
     }
 
-    fn search(&self, transactions: &Transactions, variant: Variant, cycles: &mut Cycles, limit: &Limit) {
-        if limit.exceeded().is_some() {
-            cycles.undecided.extend(CLASSES.iter().map(|class| (*class, variant)));
-            return;
-        }
+    /// Searches all classes in one variant. `None`: the limit has stopped it.
+    fn search(&self, transactions: &Transactions, variant: Variant, cycles: &mut Cycles, limit: &Limit) -> Option<()> {
+        poll(limit)?;
         let edges = self.edges.iter().copied().filter(|edge| variant.has(edge.kind())).collect();
         let graph = CycleGraph::from_edges(self.nodes, self.transactions.len(), edges);
-        self.search_class(&graph, Class::G0, variant, cycles);
-        self.search_class(&graph, Class::G1c, variant, cycles);
+        self.search_class(&graph, Class::G0, variant, cycles, limit)?;
+        self.search_class(&graph, Class::G1c, variant, cycles, limit)?;
         if variant == Variant::Process {
-            self.search_class(&graph, Class::PrefixCycle, variant, cycles);
+            self.search_class(&graph, Class::PrefixCycle, variant, cycles, limit)?;
         }
         let has_found = |cycles: &Cycles, class| cycles.found.iter().any(|found| found.class == class);
         if !has_found(cycles, Class::GSingle) {
+            poll(limit)?;
             match graph.read_skew() {
                 Ok(Some(cycle)) => cycles.found.push(FoundCycle::from_edges(self.collapse(&cycle))),
                 Ok(None) => {}
@@ -167,16 +168,23 @@ impl UnsortedGraph {
         }
         // A long fork changes no verdict if there is read skew, so it is searched only without.
         if !has_found(cycles, Class::GSingle) {
-            self.search_class(&graph, Class::GNonadjacent, variant, cycles);
+            self.search_class(&graph, Class::GNonadjacent, variant, cycles, limit)?;
         }
-        self.search_class(&graph, Class::G2Item, variant, cycles);
+        self.search_class(&graph, Class::G2Item, variant, cycles, limit)?;
         if variant == Variant::Plain {
-            self.search_inside_transactions(transactions, &graph, cycles);
+            self.search_inside_transactions(transactions, &graph, cycles, limit)?;
         }
+        Some(())
     }
 
     /// Searches the classes that depend on statements, or on which transactions write.
-    fn search_inside_transactions(&self, transactions: &Transactions, graph: &CycleGraph, cycles: &mut Cycles) {
+    fn search_inside_transactions(
+        &self,
+        transactions: &Transactions,
+        graph: &CycleGraph,
+        cycles: &mut Cycles,
+        limit: &Limit,
+    ) -> Option<()> {
         // Transactions on cycles, and the edges between those of one component.
         let component = components(&graph.adjacency);
         let in_one_scc = |edge: &&Edge| component[edge.from as usize] == component[edge.to as usize];
@@ -193,22 +201,28 @@ impl UnsortedGraph {
             };
             edges.push(edge.between(member(edge.from), member(edge.to)));
         }
-        for result in [
-            statements::monotonic_view(transactions, &members, &edges),
-            statements::monotonic_snapshot(transactions, &members, &edges),
-            updates::update_serializable(transactions, &members, &edges),
-        ] {
-            match result {
+        for search in [statements::monotonic_view, statements::monotonic_snapshot, updates::update_serializable] {
+            poll(limit)?;
+            match search(transactions, &members, &edges) {
                 Ok(found) => cycles.found.extend(found),
                 Err(class) => cycles.undecided.push((class, Variant::Plain)),
             }
         }
+        Some(())
     }
 
-    fn search_class(&self, graph: &CycleGraph, class: Class, variant: Variant, cycles: &mut Cycles) {
+    fn search_class(
+        &self,
+        graph: &CycleGraph,
+        class: Class,
+        variant: Variant,
+        cycles: &mut Cycles,
+        limit: &Limit,
+    ) -> Option<()> {
         if cycles.found.iter().any(|found| found.class == class) {
-            return;
+            return Some(());
         }
+        poll(limit)?;
         if let Some(cycle) = graph.shortest(&automaton(class)) {
             let found = FoundCycle::from_edges(self.collapse(&cycle));
             match class {
@@ -218,6 +232,7 @@ impl UnsortedGraph {
                 _ => cycles.found.push(found),
             }
         }
+        Some(())
     }
 
     fn collapse(&self, cycle: &[Edge]) -> Vec<Edge> {
@@ -240,6 +255,11 @@ pub(crate) fn collapse_instants(walk: &[Edge], count: u32, members: &[u32]) -> V
         }
     }
     collapsed
+}
+
+/// `None` if the check has been stopped.
+fn poll(limit: &Limit) -> Option<()> {
+    limit.exceeded().is_none().then_some(())
 }
 
 fn adjacent_rw(cycle: &[Edge]) -> bool {

@@ -7,7 +7,7 @@
 //! comes from the weak checkers and the solver.
 
 use history::txn::{NEVER, Transactions};
-use history::verdicts::{Class, Classes, Commits, Edge, EdgeKind, Rule, Variant, class_bit};
+use history::verdicts::{Class, Classes, Commits, Edge, EdgeKind, Limit, Rule, Variant, class_bit};
 use verifier::isolation::{NONE, Replay, excluded, previous, replay};
 
 use super::statements;
@@ -54,14 +54,19 @@ const GOALS: [(Class, Rule); 13] = [
 ];
 
 /// Tries to prove the `forbidden` anomalies absent. `present`: the anomalies already found.
-pub fn prove(transactions: &Transactions, (forbidden, present): (Classes, Classes), inputs: &ProofInputs) -> Proofs {
+pub fn prove(
+    transactions: &Transactions,
+    (forbidden, present): (Classes, Classes),
+    inputs: &ProofInputs,
+    limit: &Limit,
+) -> Proofs {
     let mut proven = Proofs::default();
     let has_internal = present & class_bit(Class::Internal, Variant::Plain) != 0;
     for (class, rule) in GOALS {
         let rule = if rule == Rule::Parallel && has_internal { Rule::Consistent } else { rule };
         for variant in Variant::ALL.into_iter().rev() {
             let target = class_bit(class, variant);
-            if forbidden & target & !proven.absent != 0 {
+            if forbidden & target & !proven.absent != 0 && limit.exceeded().is_none() {
                 prove_goal(transactions, &Goal { target, rule, variant, present }, inputs, &mut proven);
             }
         }

@@ -43,6 +43,9 @@ use search::SearchOutcome;
 /// Every form, strongest first.
 const FORMS: [Form; 4] = [Form::Serial, Form::Snapshot, Form::Prefix, Form::Parallel];
 
+/// A short search solves at most this many transactions together.
+const SHORT_SEARCH_TRANSACTIONS: usize = 1000;
+
 /// Whether the transactions have an order of one form and variant.
 #[derive(Clone, Debug)]
 pub enum Solution {
@@ -68,9 +71,10 @@ pub struct Effort {
 
 impl Effort {
     /// The budget for a level that was not requested. Its cost is linear in the history, and it
-    /// decides most small histories and local anomalies.
+    /// decides most local anomalies.
     fn short(&self) -> Effort {
-        Effort { steps: self.steps.min(1 << 22), max_transactions: Some(1000), limit: self.limit.clone() }
+        let max_transactions = Some(SHORT_SEARCH_TRANSACTIONS);
+        Effort { steps: self.steps.min(1 << 22), max_transactions, limit: self.limit.clone() }
     }
 }
 
@@ -100,7 +104,8 @@ pub fn decide(transactions: &Transactions, data: &Data, levels: &[&'static Level
 }
 
 /// Like [`decide`], but begins with a short search for each goal. The full `effort` is spent only
-/// until `is_decided` says that the `requested` level has a verdict.
+/// until `is_decided` says that the `requested` level has a verdict. A small history gets the full
+/// effort for every goal.
 pub(super) fn decide_requested(
     transactions: &Transactions,
     data: &Data,
@@ -109,6 +114,9 @@ pub(super) fn decide_requested(
     requested: &Level,
     is_decided: impl Fn(&SolveResults) -> bool,
 ) -> SolveResults {
+    if data.members.len() <= SHORT_SEARCH_TRANSACTIONS {
+        return decide(transactions, data, levels, effort);
+    }
     let mut decided = decide(transactions, data, levels, &effort.short());
     if effort.limit.exceeded().is_none() {
         for (.., reason) in &mut decided.unknown {
@@ -139,18 +147,9 @@ impl SolveResults {
         }
         match solve(transactions, data, form, variant, effort) {
             Solution::Order(order) => self.add_order(transactions, (form, variant), order),
-            Solution::None(core) => match shrink(transactions, data, form, variant, &core, effort) {
-                Some(core) => {
-                    let core_data = data.without(&|t| core.binary_search(&t).is_err());
-                    let (form, variant) = weakest_refuted(transactions, &core_data, (form, variant), effort);
-                    let anomaly = explain::explain_no_order(transactions, &core_data, form, variant, effort);
-                    self.broken.push((form, variant, anomaly));
-                }
-                None => {
-                    let unconfirmed = "a contradiction was found, but its transactions alone do not show it";
-                    let reason = effort.limit.exceeded().unwrap_or(unconfirmed);
-                    self.unknown.push((form.class(), variant, reason.to_string()));
-                }
+            Solution::None(core) => match refutation(transactions, data, (form, variant), &core, effort) {
+                Ok(broken) => self.broken.push(broken),
+                Err(reason) => self.unknown.push((form.class(), variant, reason.to_string())),
             },
             Solution::Unknown(reason) => self.unknown.push((form.class(), variant, reason)),
         }
@@ -167,6 +166,28 @@ impl SolveResults {
         self.valid.push((form, variant));
         self.commits.push(Commits { rule: form.rule(), keep: variant, order });
     }
+}
+
+/// Confirms, shrinks and explains the `core` of a goal that has no order. Returns the weakest goal that it
+/// refutes. `Err`: why it is not confirmed.
+fn refutation(
+    transactions: &Transactions,
+    data: &Data,
+    (form, variant): (Form, Variant),
+    core: &[u32],
+    effort: &Effort,
+) -> Result<(Form, Variant, TxnAnomaly), &'static str> {
+    // Cores and explanations are incomplete once the check is stopped.
+    let poll = || effort.limit.exceeded().map_or(Ok(()), Err);
+    poll()?;
+    let core = shrink(transactions, data, form, variant, core, effort);
+    poll()?;
+    let core = core.ok_or("a contradiction was found, but its transactions alone do not show it")?;
+    let core_data = data.without(&|t| core.binary_search(&t).is_err());
+    let (form, variant) = weakest_refuted(transactions, &core_data, (form, variant), effort);
+    let anomaly = explain::explain_no_order(transactions, &core_data, form, variant, effort);
+    poll()?;
+    Ok((form, variant, anomaly))
 }
 
 /// The weakest form and variant, up to `refuted`, in which `data` has no order. It names the
@@ -207,6 +228,10 @@ fn goals(transactions: &Transactions, levels: &[&'static Level]) -> Vec<(Form, V
 
 /// Decides one form and variant.
 pub fn solve(transactions: &Transactions, data: &Data, form: Form, variant: Variant, effort: &Effort) -> Solution {
+    let stopped = || effort.limit.exceeded().map(|reason| Solution::Unknown(reason.to_string()));
+    if let Some(unknown) = stopped() {
+        return unknown;
+    }
     let is_valid = |order: &Vec<u32>| replays(transactions, data, (form, variant), order, &effort.limit) == Some(true);
     let guessed = greedy::schedule(transactions, data, form, variant, &effort.limit);
     if let Some(order) = guessed.map(|events| if form.split() { events } else { commits(events) }).filter(is_valid) {
@@ -219,6 +244,9 @@ pub fn solve(transactions: &Transactions, data: &Data, form: Form, variant: Vari
         Some(Solution::Order(order)) if is_valid(&order) => return Solution::Order(order),
         Some(Solution::Order(_)) | None => {}
         Some(other) => return other,
+    }
+    if let Some(unknown) = stopped() {
+        return unknown;
     }
     if let Some(max) = effort.max_transactions.filter(|max| data.members.len() > *max) {
         return Solution::Unknown(format!("more than {max} transactions would have to be solved together"));
@@ -284,11 +312,13 @@ fn search(transactions: &Transactions, data: &Data, form: Form, variant: Variant
         match order(&mut graph, effort) {
             SearchOutcome::GaveUp(reason) => return Solution::Unknown(reason),
             SearchOutcome::Order(nodes) => return Solution::Order(graph.members(&nodes)),
-            SearchOutcome::None { edges, pairs, .. } if !assume_sessions || !graph.blames_sessions(edges.clone()) => {
-                return Solution::None(graph.transactions(edges, pairs));
+            SearchOutcome::None { edges, pairs, .. }
+                if !assume_sessions || !graph.blames_sessions(edges.clone(), &effort.limit) =>
+            {
+                return Solution::None(graph.transactions(edges, pairs, &effort.limit));
             }
             SearchOutcome::None { edges, others, .. } => {
-                except.extend(graph.sessions_near(edges.into_iter().chain(others)))
+                except.extend(graph.sessions_near(edges.into_iter().chain(others), &effort.limit))
             }
         }
     }
@@ -321,7 +351,7 @@ fn shrink(
         let problem = Problem::new(transactions, &data, variant);
         let mut graph = Graph::new(&problem, form);
         match order(&mut graph, effort) {
-            SearchOutcome::None { edges, pairs, .. } => Some(graph.transactions(edges, pairs)),
+            SearchOutcome::None { edges, pairs, .. } => Some(graph.transactions(edges, pairs, &effort.limit)),
             _ => None,
         }
     };

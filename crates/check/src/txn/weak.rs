@@ -11,7 +11,7 @@ pub(super) mod windows;
 
 pub use reads::{NOBODY, Reads};
 
-use history::verdicts::{Edge, EdgeKind};
+use history::verdicts::{Edge, EdgeKind, Limit};
 
 use windows::{Edges, Order};
 
@@ -27,31 +27,38 @@ pub enum Weak {
     Causal,
 }
 
-/// A short cycle of `so`, `wr` and forced `ww` edges, or through a read of the initial version that
-/// missed a write. `known`: further edges that must hold.
-pub fn violation(reads: &Reads, level: Weak, known: &[Edge]) -> Option<Vec<Edge>> {
-    commit_order(reads, level, known).err()
+/// Why no commit order was found.
+pub enum NoOrder {
+    /// A short cycle of `so`, `wr` and forced `ww` edges, or through a read of the initial version
+    /// that missed a write.
+    Cycle(Vec<Edge>),
+    /// The check was stopped, for this reason.
+    Stopped(&'static str),
 }
 
-/// Like [`violation`], but returns a commit order of all transactions if the level holds.
-pub fn commit_order(reads: &Reads, level: Weak, known: &[Edge]) -> Result<Vec<u32>, Vec<Edge>> {
+/// A commit order of all transactions, if the level holds. `known`: further edges that must hold.
+pub fn commit_order(reads: &Reads, level: Weak, known: &[Edge], limit: &Limit) -> Result<Vec<u32>, NoOrder> {
+    let poll = || limit.exceeded().map_or(Ok(()), |reason| Err(NoOrder::Stopped(reason)));
+    poll()?;
     let mut order = Order::identity(reads.len());
     let mut edges = Vec::new();
     let missed = match level {
         Weak::ReadCommitted => reads.read_committed(&mut edges),
-        Weak::ReadAtomic => reads.read_atomic(&mut edges),
+        Weak::ReadAtomic => reads.read_atomic(&mut edges, limit),
         Weak::Causal => {
             // Vector clocks need a topological order of the session and wr edges.
-            order.sort_by_edges(&ForcedEdges { reads, edges: &[], known: &[] })?;
-            causal::forced(reads, &order, &mut edges)
+            order.sort_by_edges(&ForcedEdges { reads, edges: &[], known: &[] }).map_err(NoOrder::Cycle)?;
+            causal::forced(reads, &order, &mut edges, limit)
         }
     };
     if let Err((other, reader, key)) = missed {
         let mut cycle = reads.path_between(other, reader);
         cycle.push(Edge::new(EdgeKind::Rw, reader, other, key));
-        return Err(cycle);
+        return Err(NoOrder::Cycle(cycle));
     }
-    order.sort_by_edges(&ForcedEdges { reads, edges: &edges, known })?;
+    // A stopped check may lack some of the forced edges.
+    poll()?;
+    order.sort_by_edges(&ForcedEdges { reads, edges: &edges, known }).map_err(NoOrder::Cycle)?;
     Ok(order.at)
 }
 
@@ -165,7 +172,7 @@ impl Reads {
     /// Read atomic: the writers that a transaction reads from, and the earlier writers of its
     /// session, precede the writers of its reads of the same keys. Sessions are processed in
     /// blocks, to bound the table of each session's last write per key.
-    fn read_atomic(&self, edges: &mut Vec<Edge>) -> Result<(), MissedWrite> {
+    fn read_atomic(&self, edges: &mut Vec<Edge>, limit: &Limit) -> Result<(), MissedWrite> {
         let column_of = self.columns();
         let column_count = column_of.iter().filter(|column| **column != NONE).max().map_or(0, |max| *max as usize + 1);
         let mut current = CurrentReads { read: vec![(NONE, NONE); self.keys], keys: Vec::new() };
@@ -174,7 +181,7 @@ impl Reads {
         for t in (0..self.len() as u32).filter(|t| column_of[*t as usize] == NONE) {
             self.check_atomic_reads(t, &last[..self.keys], &mut current, edges)?;
         }
-        for block in (0..column_count).step_by(width) {
+        for block in (0..column_count).step_by(width).take_while(|_| limit.exceeded().is_none()) {
             last.fill(NONE);
             for t in 0..self.len() as u32 {
                 let column = (column_of[t as usize] as usize).wrapping_sub(block);

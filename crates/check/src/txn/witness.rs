@@ -12,7 +12,7 @@ use crate::search::minimal;
 use history::txn::Transactions;
 use history::verdicts::sort::sort_by_key;
 use history::verdicts::{
-    AnomalyFacts, AnomalyLocation, AnomalyType, Edge, EdgeKind, LEVELS, Options, TransactionFacts, TxnAnomaly,
+    AnomalyFacts, AnomalyLocation, AnomalyType, Edge, EdgeKind, LEVELS, Limit, Options, TransactionFacts, TxnAnomaly,
 };
 
 use super::explain::show_transaction;
@@ -57,11 +57,12 @@ pub struct Witnesses<'a> {
     transactions: &'a Transactions,
     support: Support<'a>,
     work: Cell<usize>,
+    limit: &'a Limit,
 }
 
 impl<'a> Witnesses<'a> {
-    pub fn new(transactions: &'a Transactions) -> Witnesses<'a> {
-        Witnesses { transactions, support: Support::new(transactions), work: Cell::new(MAX_SHRINK_WORK) }
+    pub fn new(transactions: &'a Transactions, limit: &'a Limit) -> Witnesses<'a> {
+        Witnesses { transactions, support: Support::new(transactions), work: Cell::new(MAX_SHRINK_WORK), limit }
     }
 
     /// The witness of an anomaly.
@@ -84,9 +85,15 @@ impl<'a> Witnesses<'a> {
 
     /// A minimal set of transactions that shows the anomaly alone, ascending, if one is found.
     fn self_contained(&self, target: &TxnAnomaly) -> Option<Vec<u32>> {
+        if self.is_stopped() {
+            return None;
+        }
         let support = self.support.candidates(target);
         let sources = self.support.with_sources(&support, MAX_SOURCES);
-        let near = NEIGHBOURHOODS.iter().map(|operations| self.support.near(target, *operations));
+        let near = NEIGHBOURHOODS
+            .iter()
+            .take_while(|_| !self.is_stopped())
+            .map(|operations| self.support.near(target, *operations));
         let proposed = [target.transactions.clone(), support.clone(), sources].into_iter().chain(near).map(sorted);
         // Prefer a witness that includes all its writers; if that is too large, do without them.
         self.minimize(target, proposed, |subset| self.shows(subset, target))
@@ -115,6 +122,9 @@ impl<'a> Witnesses<'a> {
 
     /// Whether `subset` reproduces the anomaly once other transactions' values are removed.
     fn shows_in_isolation(&self, subset: &[u32], target: &TxnAnomaly) -> Option<bool> {
+        if self.is_stopped() {
+            return None;
+        }
         // Keep values that have no writer: they are an anomaly themselves.
         let is_kept = |version| self.support.writer(version).is_none_or(|writer| subset.binary_search(&writer).is_ok());
         let part = SubHistory::extract(self.transactions, subset, is_kept);
@@ -124,11 +134,15 @@ impl<'a> Witnesses<'a> {
 
     /// Finds the same anomaly in a part, with the part's numbering.
     fn reproduce(&self, part: &SubHistory, target: &TxnAnomaly) -> Option<TxnAnomaly> {
-        let options = Options { budget: BUDGET, ..Options::default() };
+        let options = Options { budget: BUDGET, limit: self.limit.clone(), ..Options::default() };
         let weakest_violated = LEVELS.iter().find(|level| level.forbids(target.class, target.variant));
         let report = check(&part.history, weakest_violated, &options);
         let same = |local: &TxnAnomaly| local.class == target.class && local.variant == target.variant;
         report.anomalies.into_iter().find(same)
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.limit.exceeded().is_some()
     }
 }
 

@@ -3,6 +3,7 @@
 
 use crate::report::Report;
 use history::import::Import;
+use history::verdicts::Verdict;
 
 use super::{CheckError, CheckRequest, Interpretation, WORKLOADS, Workload, interpretations};
 
@@ -22,6 +23,10 @@ pub fn detect_and_check(
     let first = verdict(&results[0]);
     let agree = first.is_some() && results.iter().all(|result| verdict(result) == first);
     if results.len() > 1 && !agree {
+        // A check that was stopped does not show whether the workloads agree.
+        if let (Some(reason), (workload, Ok(report))) = (request.options.limit.exceeded(), &results[0]) {
+            return Ok((workload, Ok(Report::new(report.model, Verdict::unknown(reason), report.operations))));
+        }
         return Err(ambiguity_message(&all.into_iter().map(|(candidate, _)| candidate).collect::<Vec<_>>()));
     }
     Ok(results.swap_remove(0))

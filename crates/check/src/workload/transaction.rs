@@ -36,7 +36,8 @@ fn decide(events: &Events, level: &str, request: &CheckRequest, lists: bool) -> 
     if let Some(initial) = request.initial() {
         (transactions, left_out) = transactions.with_initial_value(initial);
     }
-    let mut report = check(&transactions, Level::find(level), &request.options).report_for(&transactions, level);
+    let levels = check(&transactions, Level::find(level), &request.options);
+    let mut report = levels.report_for(&transactions, level, &request.options.limit);
     if request.initial().is_none() {
         suggest_initial_of_transactions(&mut report, &transactions);
     }

@@ -8,7 +8,7 @@ use base::{Rng, Seed};
 use check::certificate::{Certificate, Proof, ProofStatus, Subject, certify, verify};
 use check::txn::{LEVELS, check_transactions_with};
 use check::workload::{CheckError, CheckRequest, Workload};
-use check::{LINEARIZABLE, Options, Report, Verdict, check, check_object};
+use check::{LINEARIZABLE, Limit, Options, Report, Verdict, check, check_object};
 use history::object::ObjectAction;
 use history::{History, import};
 use testkit::brute;
@@ -181,14 +181,15 @@ fn prove_levels(rounds: u64) {
                 continue;
             }
             let workload = if lists { "list-append" } else { "rw-register" };
-            let strict = again(&of(&subject, workload, &found.report_for(&history, "strict-serializable")));
+            let strict =
+                again(&of(&subject, workload, &found.report_for(&history, "strict-serializable", &Limit::default())));
             share.note(&strict.verdict, proves(&subject, &strict));
             for (level, verdict) in &found.levels {
                 // The proof of one level is shown for another.
                 let forged = Certificate { model: level.name.to_string(), ..strict.clone() };
                 let right = *verdict == forged.verdict || matches!(verdict, Verdict::Unknown { .. });
                 assert!(right || !proves(&subject, &forged), "{} is {verdict}, but\n{forged}", level.name);
-                let own = again(&of(&subject, workload, &found.report_for(&history, level.name)));
+                let own = again(&of(&subject, workload, &found.report_for(&history, level.name, &Limit::default())));
                 if *verdict == Verdict::Invalid {
                     levels = (levels.0 + u32::from(proves(&subject, &own)), levels.1 + 1);
                 }

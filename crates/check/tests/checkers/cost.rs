@@ -293,6 +293,14 @@ fn causal_memory_is_refuted_without_trying_every_process() {
     assert_eq!(excesses(&[Load::Register], 50_000, row), [""; 0]);
 }
 
+/// Each unknown outcome begins a new session, and this history has about 400.
+#[test]
+fn many_sessions_do_not_make_a_local_violation_costly() {
+    let models = ["sequential", "causal", "pram", "writes-follow-reads"];
+    let row = |_, name: &str| models.iter().any(|model| name == format!("Register RolledBack 8000/80000 {model}"));
+    assert_eq!(excesses(&[Load::Register], 80_000, row), [""; 0]);
+}
+
 /// The whole table. `ASSIZE_ROWS` selects the rows whose names have all its words.
 #[test]
 #[ignore = "minutes in a release build: cargo xtask accept truth"]

@@ -97,6 +97,21 @@ fn long_histories_of_a_stack_with_few_values_are_decided() {
     }
 }
 
+/// Scanning the whole stack for each value would take minutes.
+#[test]
+fn a_deep_stack_is_decided() {
+    const DEPTH: i64 = 100_000;
+    let pushes = (0..DEPTH).map(|value| (ObjectAction::Push, value, NOTHING));
+    let pops = (0..DEPTH).rev().map(|value| (ObjectAction::Pop, NOTHING, value));
+    let mut history = Objects::default();
+    for ((action, argument, result), at) in pushes.chain(pops).zip((0..).step_by(2)) {
+        let outcome = if result % 100 == 1 { Outcome::Info } else { Outcome::Ok };
+        history.push(Call { argument, result, outcome, ..Call::new(0, action, at, at + 3) }, &[]);
+    }
+    let report = check_object(&history, find_object("stack"), &Options { recheck: true, ..Options::default() });
+    assert_eq!(report.verdict, Verdict::Valid);
+}
+
 #[test]
 fn priority_queue_agrees() {
     agrees("priority-queue", brute::priority_queue, QUEUE);

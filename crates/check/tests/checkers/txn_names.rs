@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use base::{Rng, Seed};
 use check::txn::{Class, EdgeKind, LEVELS, Level, TxnAnomaly, Variant, check_transactions, check_transactions_with};
-use check::{Options, Verdict};
+use check::{Limit, Options, Verdict};
 use history::Outcome;
 use history::txn::{Transactions, notation};
 use testkit::brute_txn::{Shape, random_transactions};
@@ -84,7 +84,11 @@ fn a_dirty_read_may_see_an_unknown_transaction_that_rolls_back() {
         for level in LEVELS {
             let allows = level.name.ends_with("read-uncommitted");
             assert_eq!(report.verdict(level.name), if allows { Verdict::Valid } else { Verdict::Invalid }, "{level:?}");
-            assert_eq!(report.report_for(&history, level.name).anomalies.is_empty(), allows, "{level:?}");
+            assert_eq!(
+                report.report_for(&history, level.name, &Limit::default()).anomalies.is_empty(),
+                allows,
+                "{level:?}"
+            );
         }
         assert!(report.is_proven(&history, Level::find("strong-read-uncommitted").expect("a level")));
     }

@@ -1,10 +1,11 @@
 //! Tests the version order solver: its verdicts, its explanations and their minimality.
 
 use base::{Rng, Seed};
-use check::Limit;
 use check::txn::solve::form::Form;
 use check::txn::solve::{Data, Effort, Solution, decide, greedy, replay, solve, windows};
-use check::txn::{LEVELS, Level, Variant, check_transactions, register};
+use check::txn::weak::{Reads, Weak, commit_order};
+use check::txn::{LEVELS, Level, Variant, check_level, check_transactions, check_transactions_with, register};
+use check::{Limit, Options};
 use expect_test::{Expect, expect};
 use history::Outcome;
 use history::txn::{INITIAL, MicroOpKind, Transactions, UNREAD, notation};
@@ -332,4 +333,75 @@ fn long_orders_are_replayed_for_parallel_snapshot_isolation() {
     let small = Limit::with_memory(1 << 20, "1 MiB is not enough");
     small.note_used(1 << 20);
     assert_eq!(replayed(&order, &small), None);
+}
+
+/// The full check is the reference: a requested level gets its verdict, and no other level a wrong one.
+#[test]
+fn only_the_requested_level_of_a_large_history_gets_long_searches() {
+    let history = Run { transactions: 2000, timed: false, broken: true, ..Run::SERIAL }.history();
+    let options = Options { recheck: true, ..Options::default() };
+    let full = check_transactions_with(&history, &options);
+    let mut skipped = 0;
+    for name in ["read-committed", "causal", "repeatable-read", "snapshot-isolation", "serializable"] {
+        let report = check_level(&history, Level::find(name).expect("a level"), &options);
+        assert_eq!(report.verdict(name), full.verdict(name), "{name}");
+        for ((level, verdict), (_, expected)) in report.levels.iter().zip(&full.levels) {
+            let is_skipped = verdict.to_string().contains("only a short search was made");
+            assert!(verdict == expected || verdict.name() == "unknown", "{name}: {} is {verdict}", level.name);
+            skipped += usize::from(is_skipped && expected.name() != "unknown");
+        }
+    }
+    assert!(skipped > 0);
+}
+
+#[test]
+fn every_level_of_a_small_history_is_decided_whichever_is_requested() {
+    let history = Run { transactions: 1000, keys: 100, broken: true, ..Run::SERIAL }.history();
+    let default_level = Level::find("strict-serializable").expect("a level");
+    assert_eq!(check_level(&history, default_level, &Options::default()), check_transactions(&history));
+}
+
+/// Causal consistency takes the sessions in blocks. Here the definition is applied to all of them at once.
+#[test]
+fn causal_consistency_of_many_sessions_agrees_with_its_definition() {
+    let mut counts = [0; 2];
+    for seed in 0..60 {
+        let run = Run { transactions: 500, keys: 300, pending: 0.3, broken: seed % 4 > 0, seed, ..Run::SERIAL };
+        let (_, reads) = register::reads(&run.history());
+        assert!(reads.sessions.len() > 64);
+        let expected = is_causal(&reads);
+        assert_eq!(commit_order(&reads, Weak::Causal, &[], &Limit::default()).is_ok(), expected, "seed {seed}");
+        counts[usize::from(expected)] += 1;
+    }
+    assert!(counts.iter().all(|count| *count >= 10), "{counts:?}");
+}
+
+/// Whether the writers in each reader's causal past can all precede the writer that it read from.
+fn is_causal(reads: &Reads) -> bool {
+    let count = reads.len() as u32;
+    let causes = |t: u32| reads.read_by(t).iter().map(|(_, writer)| *writer).chain([reads.previous[t as usize]]);
+    let causes: Vec<Vec<u32>> = (0..count).map(|t| causes(t).filter(|cause| *cause < count).collect()).collect();
+    let past = |predecessors: &[Vec<u32>], t: u32| {
+        let mut is_past = vec![false; count as usize];
+        let mut open = predecessors[t as usize].clone();
+        while let Some(earlier) = open.pop() {
+            if !std::mem::replace(&mut is_past[earlier as usize], true) {
+                open.extend(&predecessors[earlier as usize]);
+            }
+        }
+        is_past
+    };
+    let mut predecessors = causes.clone();
+    for reader in reads.sessions.concat() {
+        let is_past = past(&causes, reader);
+        for &(key, writer) in reads.read_by(reader) {
+            let is_rival = |t: &u32| is_past[*t as usize] && *t != writer && reads.written(*t).contains(&key);
+            for rival in (0..count).filter(is_rival) {
+                // The initial version has no writer, and precedes all others.
+                let Some(before_writer) = predecessors.get_mut(writer as usize) else { return false };
+                before_writer.push(rival);
+            }
+        }
+    }
+    (0..count).all(|t| !past(&predecessors, t)[t as usize])
 }

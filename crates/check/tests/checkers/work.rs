@@ -6,6 +6,7 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::fmt;
 
+use check::Limit;
 use testkit::cpu_seconds;
 
 /// A broken history may cost this many valid ones, and always this time.
@@ -26,6 +27,10 @@ impl Work {
         (result, Work { megabytes: (ALLOCATED.get() - bytes) as f64 / 1e6, seconds: cpu_seconds() - start })
     }
 
+    pub fn bytes(self) -> usize {
+        (self.megabytes * 1e6) as usize
+    }
+
     /// Whether it is too much for a broken history, beside the work for a valid one.
     pub fn exceeds(self, valid: Work) -> bool {
         if cfg!(debug_assertions) {
@@ -42,7 +47,21 @@ impl fmt::Display for Work {
     }
 }
 
+pub const STOP_REASON: &str = "the test has stopped it";
+
+/// Runs a check with a limit that stops it once it has allocated so many bytes. Unlike a timer, this
+/// stops it at the same place in every run. Also returns whether it was stopped.
+pub fn stop_after<T>(bytes: usize, check: impl FnOnce(&Limit) -> T) -> (T, bool) {
+    let limit = &*Box::leak(Box::new(Limit::new()));
+    STOP.set(Some((ALLOCATED.get() + bytes, limit)));
+    let result = check(limit);
+    STOP.set(None);
+    (result, limit.exceeded().is_some())
+}
+
 thread_local! {
+    /// The value of `ALLOCATED` at which a limit is triggered.
+    static STOP: Cell<Option<(usize, &'static Limit)>> = const { Cell::new(None) };
     static ALLOCATED: Cell<usize> = const { Cell::new(0) };
 }
 
@@ -55,6 +74,9 @@ static ALLOCATOR: CountingAllocator = CountingAllocator;
 unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         ALLOCATED.set(ALLOCATED.get() + layout.size());
+        if let Some((_, limit)) = STOP.get().filter(|(bytes, _)| ALLOCATED.get() >= *bytes) {
+            limit.stop(STOP_REASON);
+        }
         // SAFETY: `System` has the same contract as this function.
         unsafe { System.alloc(layout) }
     }

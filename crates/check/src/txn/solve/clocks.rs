@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use history::txn::NEVER;
-use history::verdicts::EdgeKind;
+use history::verdicts::{EdgeKind, Limit};
 
 use super::form::Layout;
 use super::problem::Problem;
@@ -93,11 +93,11 @@ pub struct Clocks<'a> {
 
 impl<'a> Clocks<'a> {
     /// Computes the clocks of a graph, given a topological `order`.
-    pub fn new(chains: &'a Chains, layout: Layout, graph: &Adjacency, order: &[u32]) -> Clocks<'a> {
+    pub fn new(chains: &'a Chains, layout: Layout, graph: &Adjacency, order: &[u32], limit: &Limit) -> Clocks<'a> {
         let width = chains.width(&layout);
         let mut clocks = Clocks { chains, layout, width, flat: vec![0; layout.nodes() * width] };
         let mut row = vec![0; width];
-        for node in order {
+        for node in order.iter().take_while(|_| limit.exceeded().is_none()) {
             let begin = *node as usize * width;
             if chains.bit_sets {
                 clocks.flat[begin + *node as usize / 32] |= 1 << (node % 32);

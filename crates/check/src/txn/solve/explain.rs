@@ -100,7 +100,7 @@ impl<'a> Explainer<'a> {
     /// Explains the inferred edges in order of derivation, then the cycle that they close.
     fn explain_contradiction(&mut self, graph: &Graph, found: &Contradiction, depth: usize) {
         let indent = "  ".repeat(depth);
-        for (edge, path) in graph.proof(found.walk.clone()) {
+        for (edge, path) in graph.proof(found.walk.clone(), &self.effort.limit) {
             if let Some(reason) = graph.reason(edge) {
                 let edge = &graph.edges[edge as usize];
                 let path = self.collapse(graph, &path);

@@ -1,6 +1,6 @@
 //! The inference rules of one saturation round: the edges that follow from clocks that advanced.
 
-use history::verdicts::{Edge, EdgeKind};
+use history::verdicts::{Edge, EdgeKind, Limit};
 
 use super::clocks::{Chains, Clocks};
 use super::form::{Form, Layout};
@@ -63,7 +63,13 @@ impl<'a> Rules<'a> {
 
     /// The edges implied by what changed since `before`, each with its cause. `Err`: an
     /// anti-dependency that closes a cycle.
-    pub fn derive(&self, clocks: &Clocks, before: Option<&Clocks>, barred: &[Edge]) -> Result<Vec<(Edge, u32)>, Edge> {
+    pub fn derive(
+        &self,
+        clocks: &Clocks,
+        before: Option<&Clocks>,
+        barred: &[Edge],
+        limit: &Limit,
+    ) -> Result<Vec<(Edge, u32)>, Edge> {
         let layout = self.layout;
         let is_reversed = |edge: &&Edge| clocks.reaches(layout.commit(edge.to), layout.start(edge.from));
         if let Some(missed) = barred.iter().find(is_reversed) {
@@ -73,7 +79,7 @@ impl<'a> Rules<'a> {
         // Where the last search in each group ended. The next one usually ends nearby.
         let mut near_writer = vec![0; self.groups.len()];
         let mut near_reader = vec![0; self.groups.len()];
-        for t in 0..self.problem.count {
+        for t in (0..self.problem.count).take_while(|_| limit.exceeded().is_none()) {
             if clocks.differ(before, layout.commit(t)) {
                 for version in self.written.targets(t) {
                     let advanced = |at: &usize| clocks.advanced_in_chain(before, layout.commit(t), self.groups[*at].0);
@@ -101,14 +107,14 @@ impl<'a> Rules<'a> {
     }
 
     /// After saturation: the pairs of versions that still need an order.
-    pub fn open(&self, clocks: &Clocks) -> Vec<(u32, u32)> {
+    pub fn open(&self, clocks: &Clocks, limit: &Limit) -> Vec<(u32, u32)> {
         let unread = |version: u32| self.problem.readers(version).is_empty();
         let needless = |(a, b): &(u32, u32)| self.layout.form.ignores_unread() && unread(*a) && unread(*b);
         let mut open = Vec::new();
         for key in self.first_group.windows(2) {
             let groups = &self.groups[key[0] as usize..key[1] as usize];
             for (at, group) in groups.iter().enumerate() {
-                for version in self.versions(group) {
+                for version in self.versions(group).iter().take_while(|_| limit.exceeded().is_none()) {
                     let (commit, head) = self.ends(*version);
                     for other in groups[at + 1..].iter().map(|group| self.versions(group)) {
                         let earlier = other.partition_point(|b| clocks.reaches(self.ends(*b).0, head));

@@ -98,10 +98,19 @@ impl<'a> Graph<'a> {
 
     /// Adds inferred edges in rounds, until none is new.
     pub fn saturate(&mut self, limit: &Limit) -> Saturation {
+        // Each step of a round ends early when the check is stopped, and then its result is incomplete.
+        let stopped = || limit.exceeded().map(|reason| Saturation::GaveUp(reason.to_string()));
+        stopped().unwrap_or_else(|| {
+            let saturation = self.run_rounds(limit);
+            stopped().unwrap_or(saturation)
+        })
+    }
+
+    fn run_rounds(&mut self, limit: &Limit) -> Saturation {
         let graph = self.adjacency(self.edges.len());
         let order = self.topological(&graph);
         if order.len() < self.layout.nodes() {
-            return Saturation::Contradiction(self.cycle(&graph));
+            return Saturation::Contradiction(self.cycle(&graph, limit));
         }
         let starts =
             order.iter().filter(|node| self.layout.transaction(**node).is_some_and(|t| self.layout.start(t) == **node));
@@ -119,13 +128,13 @@ impl<'a> Graph<'a> {
             if let Some(reason) = limit.exceeded() {
                 return Saturation::GaveUp(reason.to_string());
             }
-            let clocks = Clocks::new(&chains, self.layout, &graph, &order);
-            let derived = match rules.derive(&clocks, before.as_ref(), &self.barred) {
+            let clocks = Clocks::new(&chains, self.layout, &graph, &order, limit);
+            let derived = match rules.derive(&clocks, before.as_ref(), &self.barred, limit) {
                 Ok(derived) => derived,
                 Err(missed) => return Saturation::Contradiction(self.read_skew(&graph, missed)),
             };
             if derived.is_empty() {
-                return Saturation::Open(rules.open(&clocks));
+                return Saturation::Open(rules.open(&clocks, limit));
             }
             let horizon = self.edges.len() as u32;
             for (edge, via) in derived {
@@ -135,7 +144,7 @@ impl<'a> Graph<'a> {
             graph = self.adjacency(self.edges.len());
             order = self.topological(&graph);
             if order.len() < self.layout.nodes() {
-                return Saturation::Contradiction(self.cycle(&graph));
+                return Saturation::Contradiction(self.cycle(&graph, limit));
             }
             before = Some(clocks);
         }
@@ -199,12 +208,13 @@ impl<'a> Graph<'a> {
     }
 
     /// These edges and their premises, each with the path that implies it (empty if known).
-    pub fn proof(&self, edges: Vec<u32>) -> BTreeMap<u32, Vec<u32>> {
+    /// Incomplete if `limit` stops it.
+    pub fn proof(&self, edges: Vec<u32>, limit: &Limit) -> BTreeMap<u32, Vec<u32>> {
         let mut graphs: BTreeMap<u32, Adjacency> = BTreeMap::new();
         let mut proof = BTreeMap::new();
         let mut paths = PathFinder::new(self);
         let mut pending = edges;
-        while let Some(edge) = pending.pop() {
+        while let Some(edge) = pending.pop().filter(|_| limit.exceeded().is_none()) {
             if proof.contains_key(&edge) {
                 continue;
             }
@@ -235,9 +245,9 @@ impl<'a> Graph<'a> {
     }
 
     /// The history indices of the transactions in these edges, pairs and their premises.
-    pub fn transactions(&self, edges: Vec<u32>, pairs: Vec<(u32, u32)>) -> Vec<u32> {
+    pub fn transactions(&self, edges: Vec<u32>, pairs: Vec<(u32, u32)>, limit: &Limit) -> Vec<u32> {
         let mut involved: Vec<u32> = pairs.into_iter().flat_map(|(a, b)| [a, b]).collect();
-        for edge in self.proof(edges).keys() {
+        for edge in self.proof(edges, limit).keys() {
             let Edge { from, to, .. } = self.edges[*edge as usize];
             involved.extend([from, to]);
             involved.extend(self.reason(*edge).map(|reason| reason.via));
@@ -249,14 +259,14 @@ impl<'a> Graph<'a> {
     }
 
     /// Whether these edges or their premises include a session edge.
-    pub fn blames_sessions(&self, edges: Vec<u32>) -> bool {
-        self.proof(edges).keys().any(|edge| self.is_session(&self.edges[*edge as usize]))
+    pub fn blames_sessions(&self, edges: Vec<u32>, limit: &Limit) -> bool {
+        self.proof(edges, limit).keys().any(|edge| self.is_session(&self.edges[*edge as usize]))
     }
 
     /// The session edges that touch these edges or their premises.
-    pub fn sessions_near(&self, edges: impl Iterator<Item = u32>) -> Vec<(u32, u32)> {
+    pub fn sessions_near(&self, edges: impl Iterator<Item = u32>, limit: &Limit) -> Vec<(u32, u32)> {
         let mut near = vec![false; self.layout.count as usize + self.layout.instants as usize];
-        for edge in self.proof(edges.collect()).keys() {
+        for edge in self.proof(edges.collect(), limit).keys() {
             let Edge { from, to, .. } = self.edges[*edge as usize];
             (near[from as usize], near[to as usize]) = (true, true);
         }
@@ -287,7 +297,7 @@ impl<'a> Graph<'a> {
     }
 
     /// A short cycle, which must exist, and one from every other cyclic component.
-    fn cycle(&self, graph: &Adjacency) -> Contradiction {
+    fn cycle(&self, graph: &Adjacency, limit: &Limit) -> Contradiction {
         let component = components(graph);
         let scc = |edge: &u32| {
             let (from, to) = self.layout.ends(&self.edges[*edge as usize]);
@@ -306,7 +316,8 @@ impl<'a> Graph<'a> {
             });
             roots.flatten().min_by_key(Vec::len)
         };
-        let walks = cyclic_edges.chunk_by(|a, b| a.0 == b.0).take(MAX_COMPONENTS).filter_map(shortest);
+        let components = cyclic_edges.chunk_by(|a, b| a.0 == b.0).take(MAX_COMPONENTS);
+        let walks = components.take_while(|_| limit.exceeded().is_none()).filter_map(shortest);
         let mut walks: Vec<Vec<u32>> = walks.collect();
         walks.iter_mut().for_each(|walk| walk.retain(|edge| (*edge as usize) < self.edges.len()));
         sort_by_key(&mut walks, Vec::len);

@@ -102,8 +102,10 @@ impl<'a> PairSearch<'a> {
     fn run(&mut self, budget: u64, limit: &Limit) -> SearchOutcome {
         let mut conflicts = 0u64;
         let mut restart = FIRST_RESTART;
-        let mut iterations = 0u64;
         loop {
+            if let Some(reason) = limit.exceeded() {
+                return self.gave_up(reason);
+            }
             if let Some(conflict) = self.propagate() {
                 conflicts += 1;
                 let Some(trail_len) = self.clauses.learn(conflict) else { return self.unsatisfiable() };
@@ -116,26 +118,26 @@ impl<'a> PairSearch<'a> {
                 let trail_len = self.clauses.restart();
                 self.undo(trail_len);
             }
-            iterations += 1;
-            let steps = self.theory.steps + self.clauses.steps;
-            let stopped = iterations.is_multiple_of(1024).then(|| limit.exceeded()).flatten();
-            if steps >= budget || stopped.is_some() {
-                let reason = stopped.unwrap_or("the search ran out of its budget");
-                let total = self.pairs.len();
-                let open = self.pairs.len() - self.clauses.trail.len();
-                return SearchOutcome::GaveUp(format!("{reason}, with {open} of {total} pairs open"));
+            if self.theory.steps + self.clauses.steps >= budget {
+                return self.gave_up("the search ran out of its budget");
             }
             match self.clauses.choose() {
                 Some(literal) => self.clauses.decide(literal),
-                None => match self.read_skew_conflict() {
+                None => match self.read_skew_conflict(limit) {
                     Some(conflict) => {
                         let Some(trail_len) = self.clauses.learn(conflict) else { return self.unsatisfiable() };
                         self.undo(trail_len);
                     }
-                    None => return self.order(),
+                    None => return limit.exceeded().map_or_else(|| self.order(), |reason| self.gave_up(reason)),
                 },
             }
         }
+    }
+
+    fn gave_up(&self, reason: &str) -> SearchOutcome {
+        let total = self.pairs.len();
+        let open = total - self.clauses.trail.len();
+        SearchOutcome::GaveUp(format!("{reason}, with {open} of {total} pairs open"))
     }
 
     /// Runs unit propagation, then adds the edges of new literals. Returns a conflict clause, if
@@ -210,14 +212,14 @@ impl<'a> PairSearch<'a> {
     }
 
     /// For the parallel form, once all pairs are ordered: the conflict clause of a read that missed
-    /// a later version in its past.
-    fn read_skew_conflict(&mut self) -> Option<Vec<u32>> {
+    /// a later version in its past. Also `None` if the limit stops it.
+    fn read_skew_conflict(&mut self, limit: &Limit) -> Option<Vec<u32>> {
         if self.graph.layout.form != Form::Parallel {
             return None;
         }
         let problem = self.graph.problem;
         let layout = self.graph.layout;
-        for edge in &self.graph.barred {
+        for edge in self.graph.barred.iter().take_while(|_| limit.exceeded().is_none()) {
             if let Some(path) = self.theory.path(layout.commit(edge.to), layout.start(edge.from)) {
                 return Some(self.clause(&path));
             }
@@ -226,6 +228,9 @@ impl<'a> PairSearch<'a> {
             for version in *begin..*end {
                 let w = problem.versions[version as usize].writer;
                 for other in (*begin..*end).filter(|other| *other != version) {
+                    if limit.exceeded().is_some() {
+                        return None;
+                    }
                     let b = problem.versions[other as usize].writer;
                     if self.theory.position(layout.commit(b)) < self.theory.position(layout.commit(w)) {
                         continue;

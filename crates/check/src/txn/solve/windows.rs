@@ -9,7 +9,7 @@
 
 use history::txn::Transactions;
 use history::verdicts::sort::sort_by_key;
-use history::verdicts::{Edge, EdgeKind, Variant};
+use history::verdicts::{Edge, EdgeKind, Limit, Variant};
 
 use super::form::Form;
 use super::problem::{Data, Problem};
@@ -32,7 +32,7 @@ pub fn repair(
     variant: Variant,
     effort: &Effort,
 ) -> Option<Solution> {
-    if !data.edges.is_empty() {
+    if !data.edges.is_empty() || effort.limit.exceeded().is_some() {
         return None;
     }
     let effort = Effort { steps: effort.steps.min(MAX_STEPS), ..effort.clone() };
@@ -89,7 +89,7 @@ fn merge(windows: &mut Vec<(usize, usize)>) {
 }
 
 /// Maps the edges and pairs of a contradiction to its transactions.
-type CoreExtractor = fn(&Graph, Vec<u32>, Vec<(u32, u32)>) -> Vec<u32>;
+type CoreExtractor = fn(&Graph, Vec<u32>, Vec<(u32, u32)>, &Limit) -> Vec<u32>;
 
 struct Windows<'a> {
     transactions: &'a Transactions,
@@ -148,11 +148,13 @@ impl<'a> Windows<'a> {
     fn solve(&self, begin: usize, end: usize) -> Solution {
         let mut members = self.order[begin..end].to_vec();
         members.sort_unstable();
-        let in_context = self.search(&self.in_context(&members, end), |_, _, _| Vec::new());
+        let in_context = self.search(&self.in_context(&members, end), |_, _, _, _| Vec::new());
         if !matches!(in_context, Solution::None(_)) {
             return in_context;
         }
-        match self.search(&self.isolated(&members), |graph, edges, pairs| graph.transactions(edges, pairs)) {
+        match self
+            .search(&self.isolated(&members), |graph, edges, pairs, limit| graph.transactions(edges, pairs, limit))
+        {
             Solution::Order(_) => Solution::Unknown("it depends on the surroundings".to_string()),
             other => other,
         }
@@ -172,7 +174,7 @@ impl<'a> Windows<'a> {
         let mut graph = Graph::new(&problem, form);
         match order(&mut graph, &self.effort) {
             SearchOutcome::Order(nodes) => Solution::Order(graph.members(&nodes)),
-            SearchOutcome::None { edges, pairs, .. } => Solution::None(core(&graph, edges, pairs)),
+            SearchOutcome::None { edges, pairs, .. } => Solution::None(core(&graph, edges, pairs, &self.effort.limit)),
             SearchOutcome::GaveUp(reason) => Solution::Unknown(reason),
         }
     }

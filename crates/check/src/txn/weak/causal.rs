@@ -3,9 +3,12 @@
 //! One pass in topological order of the session and wr edges computes the clocks, and compares them
 //! with each session's last write to every key that is read. A clock entry counts the transactions
 //! of a session in the causal past, the transaction itself included. Columns are independent, so
-//! sessions are processed in blocks: O(n k) time, O(n + block (n + keys)) memory.
+//! sessions are processed in blocks: O(n k) time, O(n + block (n + keys)) memory. A block visits
+//! only the transactions from its first session to the last read of a key that it wrote.
 
-use history::verdicts::{Edge, EdgeKind};
+use std::ops::Range;
+
+use history::verdicts::{Edge, EdgeKind, Limit};
 
 use super::windows::Order;
 use super::{MissedWrite, NOBODY, Reads};
@@ -16,18 +19,33 @@ const MAX_BLOCK_SESSIONS: usize = 32;
 
 /// Adds the forced ww edges: a writer in a transaction's causal past precedes the writer that it
 /// read the same key from. `order` must respect the session and wr edges.
-pub fn forced(reads: &Reads, order: &Order, edges: &mut Vec<Edge>) -> Result<(), MissedWrite> {
+pub fn forced(reads: &Reads, order: &Order, edges: &mut Vec<Edge>, limit: &Limit) -> Result<(), MissedWrite> {
     let sessions = reads.sessions.len();
     // Keep the keys × sessions tables linear in the history.
     let blocks = sessions.div_ceil(reads.max_columns().clamp(4, MAX_BLOCK_SESSIONS));
     let width = sessions.div_ceil(blocks.max(1));
     let (session, position) = reads.positions();
     let positions = SessionPositions { session, position };
-    for block in 0..blocks {
+    let mut clocks = vec![0; reads.len() * width];
+    let reads_end = (blocks > 1).then(|| reads_end(reads, order));
+    for block in (0..blocks).take_while(|_| limit.exceeded().is_none()) {
         let columns = block * width..((block + 1) * width).min(sessions);
-        Block::new(reads, &positions, columns).run(order, edges)?;
+        let mut block = Block::new(reads, &positions, columns, &mut clocks);
+        let Some(reads_end) = &reads_end else { return block.run(&order.at, edges) };
+        let visited = &order.at[block.span(order, reads_end)];
+        block.run(visited, edges)?;
+        block.clear_clocks(visited);
     }
     Ok(())
+}
+
+/// By key: the position in `order` after its last reader.
+fn reads_end(reads: &Reads, order: &Order) -> Vec<usize> {
+    let mut ends = vec![0; reads.keys];
+    for (position, t) in order.at.iter().enumerate() {
+        reads.read_by(*t).iter().for_each(|(key, _)| ends[*key as usize] = position + 1);
+    }
+    ends
 }
 
 /// Each transaction's session and its position there; [`NONE`] if it is in none.
@@ -40,10 +58,10 @@ struct SessionPositions {
 struct Block<'a> {
     reads: &'a Reads,
     positions: &'a SessionPositions,
-    columns: std::ops::Range<usize>,
+    columns: Range<usize>,
     width: usize,
-    /// By transaction and column.
-    clocks: Vec<u32>,
+    /// By transaction and column. All blocks share the table, and each finds it filled with zeros.
+    clocks: &'a mut [u32],
     /// By key and column: the position of the last writer visited, plus 1.
     last: Vec<u32>,
     /// By key and column: the start of its writers in `writers`, and the end of those visited.
@@ -54,11 +72,19 @@ struct Block<'a> {
 }
 
 impl<'a> Block<'a> {
-    fn new(reads: &'a Reads, positions: &'a SessionPositions, columns: std::ops::Range<usize>) -> Block<'a> {
+    fn new(
+        reads: &'a Reads,
+        positions: &'a SessionPositions,
+        columns: Range<usize>,
+        clocks: &'a mut [u32],
+    ) -> Block<'a> {
         let width = columns.len();
         let mut begin = vec![0u32; reads.keys * width + 1];
+        let sessions = &reads.sessions[columns.clone()];
+        let first = sessions.iter().filter_map(|session| session.first()).min().copied().unwrap_or(0);
+        let after_last = sessions.iter().filter_map(|session| session.last()).max().map_or(0, |last| last + 1);
         let for_each_write = |visit: &mut dyn FnMut(usize, u32)| {
-            for t in 0..reads.len() as u32 {
+            for t in first..after_last {
                 let column = (positions.session[t as usize] as usize).wrapping_sub(columns.start);
                 if column < width {
                     let position = positions.position[t as usize];
@@ -75,12 +101,23 @@ impl<'a> Block<'a> {
             end[slot] += 1;
         });
         end.copy_from_slice(&begin);
-        let clocks = vec![0; reads.len() * width];
         Block { reads, positions, width, clocks, last: vec![0; reads.keys * width], begin, end, writers, columns }
     }
 
-    fn run(mut self, order: &Order, edges: &mut Vec<Edge>) -> Result<(), MissedWrite> {
-        for t in &order.at {
+    /// The positions in `order` outside of which the block's sessions force no edge.
+    fn span(&self, order: &Order, reads_end: &[usize]) -> Range<usize> {
+        let firsts = self.reads.sessions[self.columns.clone()].iter().filter_map(|session| session.first());
+        let start = firsts.map(|t| order.position[*t as usize] as usize).min().unwrap_or(0);
+        let is_written = |key: &usize| self.begin[key * self.width] < self.begin[(key + 1) * self.width];
+        start..(0..self.reads.keys).filter(is_written).map(|key| reads_end[key]).fold(start, usize::max)
+    }
+
+    fn clear_clocks(&mut self, visited: &[u32]) {
+        visited.iter().for_each(|t| self.clocks[*t as usize * self.width..][..self.width].fill(0));
+    }
+
+    fn run(&mut self, visited: &[u32], edges: &mut Vec<Edge>) -> Result<(), MissedWrite> {
+        for t in visited {
             if self.positions.session[*t as usize] == NONE {
                 continue;
             }
