@@ -157,12 +157,6 @@ const STEPS: &[Step] = &[
         run: load::run,
     },
     Step {
-        name: "load-cpu",
-        promise: "a request costs at most wrk's CPU, twice h2load's and a fifth of k6's; our store beats etcd over gRPC",
-        runs: 3,
-        run: load::cpu::run,
-    },
-    Step {
         name: "agents",
         promise: "a lost agent or controller leaves an honest verdict and nothing else, and skewed clocks raise no alarm",
         runs: DEFAULT_RUNS,
@@ -229,7 +223,7 @@ const STEPS: &[Step] = &[
 const WITHOUT_BINARY: [&str; 7] = ["api", "arm64", "checkers", "docker", "fixes", "more-searches", "outside"];
 
 /// Names a binary to use instead of a release build of this checkout.
-const BINARY_VARIABLE: &str = "ASSIZE_BINARY";
+pub const BINARY_VARIABLE: &str = "ASSIZE_BINARY";
 
 /// The number of runs that most promises are stated for.
 const DEFAULT_RUNS: u64 = 20;
@@ -245,8 +239,8 @@ pub fn run(arguments: &[String]) -> Result<(), String> {
         names.iter().filter_map(|name| Some(name.strip_prefix(step)?.strip_prefix('/')?.into())).collect()
     };
     let needs_binary = names.is_empty() || names.iter().any(|name| !WITHOUT_BINARY.contains(&step_of(name)));
-    if needs_binary && std::env::var_os(BINARY_VARIABLE).is_none() {
-        step("cargo", &["build", "--release", "--quiet", "--package", "assize"], &[])?;
+    if needs_binary {
+        build_binary()?;
     }
     let mut lines = Vec::new();
     for name in suites().iter().filter(|name| is_chosen(name)) {
@@ -378,6 +372,14 @@ impl fmt::Display for Acceptance {
     }
 }
 
+/// Builds the release binary, unless `ASSIZE_BINARY` names another.
+pub fn build_binary() -> Result<(), String> {
+    if std::env::var_os(BINARY_VARIABLE).is_some() {
+        return Ok(());
+    }
+    step("cargo", &["build", "--release", "--quiet", "--package", "assize"], &[])
+}
+
 /// The release binary.
 pub fn assize() -> Command {
     let mut command =
@@ -502,7 +504,9 @@ fn run_tests(
 }
 
 fn bench(acceptance: &mut Acceptance) -> Result<(), String> {
-    compare_with_raft(acceptance, "bench/etcd", acceptance.runs.min(6), &[])
+    let pairs = acceptance.runs.min(6);
+    compare_with_raft(acceptance, "bench/etcd", pairs, &[])?;
+    compare_with_raft(acceptance, "bench/etcd-grpc", pairs, &["phases.warmup=1s", "phases.load=4s"])
 }
 
 /// Compares a plan of etcd with our Raft, in `pairs` pairs of runs with the overrides in `set`.

@@ -3,6 +3,7 @@
 #![forbid(unsafe_code)]
 
 mod accept;
+mod bench;
 mod dist;
 mod docker;
 mod fuzz;
@@ -39,6 +40,9 @@ usage: cargo xtask COMMAND
                        the long acceptance runs that CI has no time for: the suites of suites/accept (green, red, power, ...), and
                        rustdoc, outside, kill, truth, bench, build, fixes, protocols, load, choice, ...; without a name,
                        all of them; NAME/PART for a part of one; --times N runs of each kind
+  bench [WORD...] [--seed N] [--quick]
+                       CPU time, memory and growth of each feature beside a baseline, the worst row first; six CPU-minutes;
+                       words choose rows; --quick uses a tenth of each size; ASSIZE_BINARY names another binary
   time-to-bug [OLD] NEW [--one-seed] [--subset | --planted | BUG...]
                        the CPU time that the searches of two binaries need to find known bugs; it resumes where it was stopped
   fuzz [SECONDS] [TARGET]
@@ -59,6 +63,7 @@ fn main() -> ExitCode {
         Some("test") => test::run(rest),
         Some("search" | "hunt") => search::run(),
         Some("accept") => accept::run(rest),
+        Some("bench") => bench::run(rest),
         Some("fuzz") => fuzz::run(rest),
         Some("time-to-bug") => time_to_bug::run(rest),
         Some("pgo") => pgo::run(),

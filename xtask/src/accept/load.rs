@@ -8,10 +8,8 @@ use super::Acceptance;
 mod balance;
 mod capacity;
 mod changes;
-pub mod cpu;
 mod engine;
 mod products;
-mod scenarios;
 mod trends;
 
 /// The name of a part, and the function that runs it.
@@ -23,7 +21,6 @@ const PARTS: &[Part] = &[
     ("changes", changes::run),
     ("engine", engine::run),
     ("products", products::run),
-    ("scenarios", scenarios::run),
     ("trends", trends::run),
 ];
 

@@ -1,4 +1,4 @@
-//! Measures the load engine's processor time per request beside that of `wrk`, and tests that a
+//! Measures the load engine's processor time per request in an open loop, and tests that a
 //! stalled server shows in the percentiles.
 //!
 //! nginx runs on one core and the load generator on another. Processor time is that of the whole
@@ -15,17 +15,13 @@ use testkit::KillOnDrop;
 use super::super::{Acceptance, assize, children_cpu_seconds};
 use crate::{json_output, write};
 
-pub(super) const ADDRESS: &str = "127.0.0.1:18099";
-pub(super) const HTTP2_ADDRESS: &str = "127.0.0.1:18098";
+const ADDRESS: &str = "127.0.0.1:18099";
 /// The open-loop rates at which CPU time per request is measured. A program that only waits, sends
 /// and reads needs 17 to 20 us at the lowest: it sleeps before each request, and its caches are
 /// cold when it wakes.
 const RATES: [u32; 3] = [5_000, 20_000, 80_000];
 const MAX_MICROS: f64 = 25.0;
-/// As many connections as the closed loop has.
 const PROCESSES: [&str; 2] = ["--processes", "64"];
-/// The limit on CPU time per request in a closed loop, relative to `wrk`.
-const MAX_RATIO_TO_WRK: f64 = 1.15;
 /// The limit on CPU time per request with two threads, relative to one thread.
 const MAX_RATIO_TO_ONE_THREAD: f64 = 1.15;
 /// The number of measurements per generator. They alternate, so that noise affects all alike.
@@ -34,8 +30,8 @@ const PAIRS: u64 = 6;
 const SECONDS: &str = "3";
 
 pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
-    if let Some(missing) = ["nginx", "wrk", "taskset"].iter().find(|program| !testkit::on_path(program)) {
-        return Err(format!("`{missing}` is missing: apt-get install nginx-light wrk util-linux"));
+    if let Some(missing) = ["nginx", "taskset"].iter().find(|program| !testkit::on_path(program)) {
+        return Err(format!("`{missing}` is missing: apt-get install nginx-light util-linux"));
     }
     let server = Nginx::start(&acceptance.folder("engine")?)?;
     let pairs = acceptance.runs.min(PAIRS);
@@ -46,10 +42,6 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
         let cost = show(&format!("open loop, {rate}"), &costs[0]);
         acceptance.expect(cost <= MAX_MICROS, || format!("a request costs {cost:.1} us at {rate}"));
     }
-    let costs = measure(pairs, &mut [&mut wrk, &mut || assize_load(&PROCESSES)])?;
-    let ratio = show("closed loop", &costs[1]) / show("closed loop, wrk", &costs[0]);
-    acceptance
-        .expect(ratio <= MAX_RATIO_TO_WRK, || format!("a closed loop costs {ratio:.2} times wrk's processor time"));
     let rate = ["--rate", "20k/s", "--threads"];
     let one = [&rate[..], &["1"]].concat();
     let two = [&rate[..], &["2"]].concat();
@@ -61,10 +53,7 @@ pub fn run(acceptance: &mut Acceptance) -> Result<(), String> {
 }
 
 /// Runs the generators in turn, `rounds` times. Returns each one's CPU microseconds per request.
-pub(super) fn measure(
-    rounds: u64,
-    generators: &mut [&mut dyn FnMut() -> Result<f64, String>],
-) -> Result<Vec<Vec<f64>>, String> {
+fn measure(rounds: u64, generators: &mut [&mut dyn FnMut() -> Result<f64, String>]) -> Result<Vec<Vec<f64>>, String> {
     let mut costs = vec![Vec::new(); generators.len()];
     for _ in 0..rounds {
         for (generator, costs) in generators.iter_mut().zip(&mut costs) {
@@ -99,16 +88,6 @@ fn load(options: &[&str]) -> Result<Value, String> {
     json_output(&mut command)
 }
 
-/// Runs `wrk`; returns the number of responses.
-fn wrk() -> Result<f64, String> {
-    let mut command = Command::new("taskset");
-    command.args(["-c", "1", "wrk", "-t1", "-c64", "-d", SECONDS, &format!("http://{ADDRESS}/")]);
-    let output = command.output().map_err(|error| error.to_string())?;
-    let text = String::from_utf8_lossy(&output.stdout);
-    let line = text.lines().find(|line| line.contains("requests in"));
-    line.and_then(|line| line.split_whitespace().next()?.parse().ok()).ok_or(format!("wrk printed: {text}"))
-}
-
 /// Sends 5000 requests a second for ten seconds, and pauses the server for about 200 ms. Requests
 /// wait for the rest of the pause, so p99 = pause - 100 ms and p99.9 = pause - 10 ms.
 fn stall(acceptance: &mut Acceptance, server: &Nginx) -> Result<(), String> {
@@ -134,11 +113,11 @@ fn is_near(figure: f64, truth: f64) -> bool {
     (0.9..=1.15).contains(&(figure / truth))
 }
 
-/// One process that answers `/api` with JSON, and all else with 64 bytes; ended when dropped.
-pub(super) struct Nginx(KillOnDrop);
+/// One process that answers every request with 64 bytes; ended when dropped.
+struct Nginx(KillOnDrop);
 
 impl Nginx {
-    pub(super) fn start(folder: &Path) -> Result<Nginx, String> {
+    fn start(folder: &Path) -> Result<Nginx, String> {
         let file = folder.join("nginx.conf");
         let body = "x".repeat(64);
         let text = format!(
@@ -148,9 +127,8 @@ impl Nginx {
                 access_log off; keepalive_requests 1000000000; client_body_temp_path {0}/body; proxy_temp_path {0}/proxy;
                 fastcgi_temp_path {0}/fastcgi; uwsgi_temp_path {0}/uwsgi; scgi_temp_path {0}/scgi;
                 server {{
-                    listen {ADDRESS} backlog=4096; listen {HTTP2_ADDRESS} http2;
+                    listen {ADDRESS} backlog=4096;
                     location / {{ return 200 {body}; }}
-                    location /api {{ return 200 '{{\"session\": \"s1\", \"item\": 7}}'; }}
                 }}
             }}",
             folder.display()

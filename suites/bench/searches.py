@@ -1,0 +1,64 @@
+"""`assize explore` on applications."""
+
+from dataclasses import replace
+
+from .files import openapi_file
+from .processes import OUT, PROGRAMS, PYTHON, Cost, assize, serving, start_command
+from .row import Baseline, Job, Row, Setup, write
+from .runs import START_NOTES
+
+NOTES_PORT = 8000
+
+
+def first_run(setup: Setup) -> Job:
+    """The run that learns an API. Its baseline is what the application has spent on the same requests."""
+    file = openapi_file(replace(setup, size=max(1, setup.size // 5)))
+    application: list[Cost] = []
+
+    def explore() -> Cost:
+        with serving(NOTES_PORT, PYTHON, "-S", PROGRAMS / "notes_server.py", "127.0.0.1", NOTES_PORT) as server:
+            url = f"http://127.0.0.1:{NOTES_PORT}"
+            cost = assize("explore", url, "--openapi", file, "--times", 1, "--seed", setup.seed, "--runs", OUT)
+            application.append(server.cost())
+        return cost
+
+    return Job(explore, application.pop)
+
+
+CHECKOUT_PLAN = """
+[system]
+kind = "command"
+roles.shop.start = "{start_shop} {{ip}} {{port}} {{dir}} {{mail.addr}} {fields}"
+roles.mail = {{ start = "{start_mail} {{ip}} {{port}}", clients = false }}
+"""
+
+CHECKOUT = """
+import os, urllib.request
+request = urllib.request.Request(os.environ["BASE_URL"] + "/checkout", b'{"item": "tea"}')
+request.add_header("Content-Type", "application/json")
+urllib.request.urlopen(request)
+"""
+
+
+def large_row(setup: Setup) -> Job:
+    """A search must find that a retry takes an unfinished row for a finished one."""
+
+    def plan(fields: int) -> str:
+        start_shop = start_command("checkout_server.py")
+        text = CHECKOUT_PLAN.format(start_shop=start_shop, start_mail=START_NOTES, fields=fields)
+        return write(f"plan-{fields}.toml", text)
+
+    def explore(fields: int) -> Cost:
+        options = ["--har=walk.har", "--until-invalid", "--for=1m", "--minimize-for=0s", "--jobs=1"]
+        options += ["--set=api.settle=1s", "--set=recovery.timeout=3s", f"--seed={setup.seed}", f"--runs={OUT}"]
+        return assize("explore", plan(fields), *options, exit_code=1).expect("fails halfway")
+
+    walk = write("walk.py", CHECKOUT)
+    assize("run", plan(1), "--set=testbed=loopback", "--record=walk.har", "--", PYTHON, "-S", walk)
+    return Job(lambda: explore(setup.size), lambda: explore(1))
+
+
+ROWS = [
+    Row("explore: the first run with `--openapi`", 500, "operations", Baseline("the application"), first_run),
+    Row("explore: a recording, with a large JSON row", 3000, "fields", Baseline("a row of one field"), large_row),
+]
