@@ -1,13 +1,12 @@
-"""Imports, drafts and data files, each beside Python's parser for the same file."""
+"""Imports and data files, each beside Python's parser for the same file."""
 
 import json
 import uuid
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from random import Random
-from typing import Any
 
-from .processes import OUT, Cost, assize, python
+from .processes import Cost, assize, python
 from .row import Baseline, Job, Row, Setup, write
 from .web import page
 
@@ -134,24 +133,6 @@ def jmeter_plan(setup: Setup) -> str:
     return write("plan.jmx", JMETER_PLAN.format(samplers="".join(samplers)))
 
 
-def openapi_file(setup: Setup) -> str:
-    """Resources with five operations each."""
-    paths: dict[str, object] = {}
-    schemas: dict[str, object] = {}
-    for name in names(setup):
-        texts = dict.fromkeys(["title", "summary", "color", "city", "remark"], {"type": "string"})
-        properties: dict[str, Any] = {"id": {"type": "integer", "readOnly": True}, **texts}
-        schemas[name] = {"type": "object", "required": ["title"], "properties": properties}
-        content = {"content": {JSON: {"schema": {"$ref": f"#/components/schemas/{name}"}}}}
-        reading = {"responses": {"200": {"description": "Success", **content}}}
-        writing = {"requestBody": content, **reading}
-        parameters = [{"name": "id", "in": "path", "required": True, "schema": {"type": "integer"}}]
-        paths[f"/{name}s"] = {"get": reading, "post": writing}
-        paths[f"/{name}s/{{id}}"] = {"parameters": parameters, "get": reading, "patch": writing, "delete": reading}
-    about = {"openapi": "3.0.3", "info": {"title": "notes", "version": "1"}}
-    return write("openapi.json", json.dumps({**about, "paths": paths, "components": {"schemas": schemas}}))
-
-
 def data_file(setup: Setup) -> str:
     rows = (f"user{number}@example.test,{setup.random.randbytes(16).hex()},Zürich\n" for number in range(setup.size))
     return write("users.csv", "email,password,city\n" + "".join(rows))
@@ -159,11 +140,6 @@ def data_file(setup: Setup) -> str:
 
 def import_plan(file: str) -> Cost:
     return assize("import", file, "--output", "-").expect(r"request = ")
-
-
-def draft_plan(file: str) -> Cost:
-    compose = write("compose.yaml", "services: { app: { image: app, ports: ['127.0.0.1:8000:8000'] } }")
-    return assize("new", "system", f"{OUT}/notes", "--from", compose, "--openapi", file)
 
 
 DATA_PLAN = """
@@ -209,6 +185,5 @@ ROWS = [
     reading("import: HAR with many ids in one write", 2000, "ids", bulk_write, "JSON", import_plan),
     reading("import: curl", 5000, "commands", curl_commands, "shell", import_plan),
     reading("import: JMeter", 5000, "samplers", jmeter_plan, "XML", import_plan),
-    reading("new: a draft from OpenAPI", 1000, "resources", openapi_file, "JSON", draft_plan),
     reading("plan: a data file", 1_000_000, "rows", data_file, "CSV", read_plan),
 ]

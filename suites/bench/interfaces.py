@@ -9,7 +9,7 @@ from pathlib import Path
 from .histories import JSON_PARSER, LIST_APPEND, Generator, parse_lines, registers, write_history
 from .processes import ASSIZE, CHECKOUT, OUT, PROGRAMS, PYTHON, Failure, excerpt, python, require, run
 from .row import Baseline, Job, Row, Setup, write
-from .runs import simulated_plan
+from .runs import START_NOTES, simulated_plan
 from .scenarios import run_plan
 
 
@@ -56,21 +56,25 @@ def rust_check(kind: str, generator: Generator) -> Row:
     return Row(f"Rust API: a check of {kind}", 100_000, "operations", JSON_PARSER, prepare)
 
 
-# The client keeps the registers itself, so one process must send all operations.
+# The client takes no locks, so one process sends all operations. The server stays idle.
 CLIENT_PLAN = """
-system = {{ endpoints = ["127.0.0.1:8000"], settle = "0s" }}
-client = {{ kind = "python", script = "{script}" }}
+testbed = "loopback"
+system = {{ kind = "command", nodes = 1, settle = "0s", start = "{start} {{ip}} {{port}}" }}
+client = {{ kind = "python", python = "{python}", script = "{script}", options.file = "{{dir}}/registers" }}
 workload = {{ kind = "register", keys = 16 }}
 load = {{ profile = "closed", processes = 1, count = {count} }}
 """
 
 
 def client_program(setup: Setup) -> Job:
-    script = PROGRAMS / "memory_client.py"
-    plan = write("plan.toml", CLIENT_PLAN.format(script=script, count=setup.size))
+    script = PROGRAMS / "file_client.py"
+    plan = write("plan.toml", CLIENT_PLAN.format(start=START_NOTES, python=PYTHON, script=script, count=setup.size))
     requests = write_history(setup, registers)
-    alone = f"PYTHONPATH='{CHECKOUT}/python' '{PYTHON}' '{script}' --address 127.0.0.1:8000 <{requests}"
-    return Job(lambda: run_plan(plan, setup.seed, setup.size), lambda: run("sh", "-c", alone))
+    alone = f"'{PYTHON}' '{script}' --address=127.0.0.1:8000 --option=file=registers <{requests}"
+    return Job(
+        lambda: run_plan(plan, setup.seed, setup.size),
+        lambda: run("env", f"PYTHONPATH={CHECKOUT}/python", "sh", "-c", alone).expect('"ok"'),
+    )
 
 
 ROWS = [

@@ -101,12 +101,12 @@ class Server:
     pid: int
 
     def cost(self) -> Cost:
-        """What it has used so far, in the threads that still run."""
-        threads = Path(f"/proc/{self.pid}/task").iterdir()
-        nanoseconds = sum(int((thread / "schedstat").read_text().split()[0]) for thread in threads)
+        """What it has used so far."""
+        # The clock of a process's CPU time, as `clock_getcpuclockid` computes it; Python lacks that function.
+        cpu_seconds = time.clock_gettime(~self.pid << 3 | 2)
         status = Path(f"/proc/{self.pid}/status").read_text()
         peak_kilobytes = int(status.partition("VmHWM:")[2].split()[0])
-        return Cost(nanoseconds / 1e9, peak_kilobytes / 1024)
+        return Cost(cpu_seconds, peak_kilobytes / 1024)
 
 
 @contextlib.contextmanager

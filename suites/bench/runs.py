@@ -24,7 +24,8 @@ def simulated_plan(seconds: int) -> str:
 
 def faults(setup: Setup) -> Job:
     calm = simulated_plan(setup.size)
-    plan = write("faults.toml", f'extends = "{calm}"\nfaults.random = {{ gap = "5s..10s" }}')
+    # Among hundreds of faults, some have no effect. Unless they are optional, that makes the run `unknown`.
+    plan = write("faults.toml", f'extends = "{calm}"\nfaults = {{ random.gap = "2s..4s", optional = true }}')
     return Job(lambda: run_plan(plan, setup.seed, setup.size), lambda: run_plan(calm, setup.seed, setup.size))
 
 

@@ -1,8 +1,9 @@
 """`assize explore` on applications."""
 
+import json
 from dataclasses import replace
 
-from .files import openapi_file
+from .files import JSON, names
 from .processes import OUT, PROGRAMS, PYTHON, Cost, assize, serving, start_command
 from .row import Baseline, Job, Row, Setup, write
 from .runs import START_NOTES
@@ -10,15 +11,36 @@ from .runs import START_NOTES
 NOTES_PORT = 8000
 
 
+def openapi_file(setup: Setup) -> str:
+    """Resources with five operations each."""
+    paths: dict[str, object] = {}
+    schemas: dict[str, object] = {}
+    for name in names(setup):
+        texts = dict.fromkeys(["title", "summary", "color", "city", "remark"], {"type": "string"})
+        properties: dict[str, object] = {"id": {"type": "integer", "readOnly": True}, **texts}
+        schemas[name] = {"type": "object", "required": ["title"], "properties": properties}
+        content = {"content": {JSON: {"schema": {"$ref": f"#/components/schemas/{name}"}}}}
+        reading = {"responses": {"200": {"description": "Success", **content}}}
+        writing = {"requestBody": content, **reading}
+        parameters = [{"name": "id", "in": "path", "required": True, "schema": {"type": "integer"}}]
+        paths[f"/{name}s"] = {"get": reading, "post": writing}
+        paths[f"/{name}s/{{id}}"] = {"parameters": parameters, "get": reading, "patch": writing, "delete": reading}
+    about = {"openapi": "3.0.3", "info": {"title": "notes", "version": "1"}}
+    return write("openapi.json", json.dumps({**about, "paths": paths, "components": {"schemas": schemas}}))
+
+
 def first_run(setup: Setup) -> Job:
     """The run that learns an API. Its baseline is what the application has spent on the same requests."""
-    file = openapi_file(replace(setup, size=max(1, setup.size // 5)))
+    resources = max(1, setup.size // 5)
+    file = openapi_file(replace(setup, size=resources))
     application: list[Cost] = []
 
     def explore() -> Cost:
         with serving(NOTES_PORT, PYTHON, "-S", PROGRAMS / "notes_server.py", "127.0.0.1", NOTES_PORT) as server:
             url = f"http://127.0.0.1:{NOTES_PORT}"
-            cost = assize("explore", url, "--openapi", file, "--times", 1, "--seed", setup.seed, "--runs", OUT)
+            options = ["--openapi", file, "--times=1", f"--seed={setup.seed}", f"--runs={OUT}"]
+            # One run leaves most pairs of operations untested, so the search is undecided.
+            cost = assize("explore", url, *options, exit_code=2).expect(f"learnt: resources {resources},")
             application.append(server.cost())
         return cost
 

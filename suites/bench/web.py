@@ -21,6 +21,7 @@ K6 = Baseline("k6", max_ratio=0.5)
 NGINX_CONFIGURATION = """
 daemon off;
 master_process off;
+user root;
 pid nginx.pid;
 events {{ }}
 http {{
