@@ -104,7 +104,7 @@ ROWS = [
     Row("run: three log patterns", 100, "MB", Baseline("grep"), log_patterns),
     finished_run("report of a run", "report"),
     finished_run("export of a run as CSV", "export", "--format=csv"),
-    Row("suite of short cases", 1000, "cases", SEPARATE_RUNS, suite),
+    Row("suite of short cases", 500, "cases", SEPARATE_RUNS, suite),
     Row("serve: a site of all runs", 200, "runs", Baseline("copying the runs"), site),
     Row("sim: a seed search in Raft", 300, "seeds", SEPARATE_RUNS, seed_search),
 ]

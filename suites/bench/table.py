@@ -8,7 +8,7 @@ from .row import Result
 MAX_GROWTH = 15
 
 HEADER = """\
-| row | largest size | CPU time | peak memory | baseline | ratio | goal | growth of time | of memory |
+| row | largest size | CPU-seconds | peak memory | baseline | ratio | goal | growth of time | of memory |
 | --- | ---: | ---: | ---: | --- | ---: | ---: | ---: | ---: |"""
 
 
@@ -55,7 +55,7 @@ def _line(result: Result) -> str:
     cells = [
         row.name,
         f"{result.size:,} {row.unit}".replace(",", " "),
-        f"{largest.cpu_seconds:.2f} s",
+        ", ".join(f"{cost.cpu_seconds:.2f}" for cost in result.costs),
         f"{largest.peak_megabytes:.0f} MB",
         row.baseline.name,
         f"{_ratio(result):.2f}" if result.baseline else "missing",
@@ -74,7 +74,9 @@ def _share_of_goals(result: Result) -> float:
 
 
 def _ratio(result: Result) -> float:
-    return result.costs[-1].cpu_seconds / result.baseline.cpu_seconds if result.baseline else 0
+    """The slowest size counts, because a search with a budget can take longest on a small input."""
+    slowest = max(cost.cpu_seconds for cost in result.costs)
+    return slowest / result.baseline.cpu_seconds if result.baseline else 0
 
 
 def _growth(result: Result) -> float:
