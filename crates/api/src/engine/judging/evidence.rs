@@ -119,11 +119,12 @@ impl StateEvidence {
     /// The most telling first. Empty if there is no bug.
     pub fn wrong_fields(&self) -> Vec<FieldId> {
         let leftovers = self.leftover_views();
+        let is_shown = self.effect.as_ref().map(|effect| effect.filter_for(&self.trial));
         let is_relevant = |field: &FieldId| {
             let counts_attempts = self.trial.has_worker_fault && import::openapi::has_word(&field.field, ATTEMPT_WORDS);
             !counts_attempts
                 && !leftovers.contains(&&field.view)
-                && self.effect.as_ref().is_none_or(|it| it.is_shown_by(field, &self.trial))
+                && is_shown.as_ref().is_none_or(|is_shown| is_shown(field))
         };
         self.serial.relevant_differences(&self.trial.state, &self.orders, &is_relevant)
     }
@@ -154,14 +155,21 @@ impl StateEvidence {
 }
 
 impl RequestEffect {
+    /// Tells whether a field of a trial shows this effect.
+    fn filter_for(&self, trial: &Execution) -> impl Fn(&FieldId) -> bool {
+        let changes = BTreeSet::from_iter(&self.changes);
+        let effects = self.runs.effects();
+        move |field| effects.is_shown_by(&changes, field, &trial.state) && !self.is_left_by_retry(field, trial)
+    }
+
     /// A request that was sent again may leave a further entry in a list, or one for its failed attempt.
-    fn is_shown_by(&self, field: &FieldId, trial: &Execution) -> bool {
+    fn is_left_by_retry(&self, field: &FieldId, trial: &Execution) -> bool {
         let state = &trial.state;
         let is_duplicate = trial.retry.is_some() && state.has_extra_copies(field, self.runs.states());
         let records_failure = trial.retry.as_ref().is_some_and(ApiResponse::is_success)
             && state.lists_failed_attempt(field)
             && !self.runs.states().take(1).any(|usual| usual.lists_failed_attempt(field));
-        self.runs.shows_effect(&self.changes, field, state) && !is_duplicate && !records_failure
+        is_duplicate || records_failure
     }
 }
 

@@ -1,6 +1,7 @@
 //! The application as its own model: a state is legal if the same operations leave it in turn.
 
-use std::collections::BTreeSet;
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::answers::ApiResponse;
 use super::outgoing::OutgoingCall;
 use super::state::{ApiState, FieldId, STATUS, TAG};
-use super::view::ViewKind;
+use super::view::{View, ViewKind};
 use crate::engine::file::ApiFile;
 
 /// The objects of one trial.
@@ -156,24 +157,9 @@ impl SerialModel {
         self.runs.push(run);
     }
 
-    /// Whether a serial run has changed the field at once. The model needs a run of no operation.
-    pub fn has_effect_on(&self, field: &FieldId) -> bool {
-        let is_changed = |fresh: &Execution, run: &Execution| {
-            let is_part = |id: &FieldId| field.rows.as_ref().is_some_and(|(_, columns)| columns.contains(&id.field));
-            let changes = run.state.differences(&fresh.state, &self.masks);
-            changes.iter().any(|id| id == field || (id.view == field.view && is_part(id)))
-        };
-        let mut untouched = self.runs.iter().filter(|run| run.order.is_empty());
-        untouched.any(|fresh| self.runs.iter().any(|run| is_changed(fresh, run)))
-    }
-
-    /// Whether a field tells what has become of an operation that `changes` these fields. Others may
-    /// depend on when an object was created: the first one may be the default, and a background job may
-    /// have seen only the older ones.
-    pub fn shows_effect(&self, changes: &[String], field: &FieldId, state: &ApiState) -> bool {
-        let is_ours = self.states().take(1).chain([state]).any(|state| state.show(field).contains(TAG));
-        let is_effect = changes.contains(&field.name()) || self.has_effect_on(field);
-        field.field == STATUS || is_ours || is_effect
+    /// What the serial runs have changed at once. The model needs a run of no operation.
+    pub fn effects(&self) -> Effects<'_> {
+        Effects { model: self, changed: OnceCell::new() }
     }
 
     pub fn states(&self) -> impl Iterator<Item = &ApiState> {
@@ -206,5 +192,39 @@ impl SerialModel {
             Vec::from_iter(state.differences(&run.state, &self.masks).into_iter().filter(is_relevant))
         };
         self.runs.iter().filter(|run| orders.contains(&run.order)).map(from).min_by_key(Vec::len).unwrap_or_default()
+    }
+}
+
+/// The fields that serial runs have changed. They are found when they are first needed.
+pub(crate) struct Effects<'a> {
+    model: &'a SerialModel,
+    changed: OnceCell<BTreeMap<View, BTreeSet<String>>>,
+}
+
+impl Effects<'_> {
+    /// Whether the field has changed, or one of those that it combines.
+    pub fn contains(&self, field: &FieldId) -> bool {
+        let Some(changed) = self.changed.get_or_init(|| self.find()).get(&field.view) else { return false };
+        let parts = field.rows.iter().flat_map(|(_, columns)| columns);
+        [&field.field].into_iter().chain(parts).any(|name| changed.contains(name))
+    }
+
+    /// Whether a field tells what has become of an operation that `changes` these fields. Others may
+    /// depend on when an object was created: the first one may be the default, and a background job may
+    /// have seen only the older ones.
+    pub fn is_shown_by(&self, changes: &BTreeSet<&String>, field: &FieldId, state: &ApiState) -> bool {
+        let is_ours = || self.model.states().take(1).chain([state]).any(|state| state.show(field).contains(TAG));
+        field.field == STATUS || changes.contains(&field.name()) || self.contains(field) || is_ours()
+    }
+
+    fn find(&self) -> BTreeMap<View, BTreeSet<String>> {
+        let SerialModel { runs, masks } = self.model;
+        let mut changed = BTreeMap::<View, BTreeSet<String>>::new();
+        for fresh in self.model.runs_of(NEVER) {
+            for id in runs.iter().flat_map(|run| run.state.differences(&fresh.state, masks)) {
+                changed.entry(id.view).or_default().insert(id.field);
+            }
+        }
+        changed
     }
 }

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::observation::{Observation, Reading};
 use super::state::{FieldId, looks_like_id, without_times};
-use super::view::ViewKind;
+use super::view::{View, ViewKind};
 use crate::engine::file::template::plain_text;
 
 pub(crate) mod alignment;
@@ -22,14 +22,23 @@ mod derived_columns;
 pub(crate) const KEY: &str = "(row)";
 
 /// A row in which only masked columns have changed is no changed row.
-pub(super) fn without_masked_updates(observation: &Observation, masks: &BTreeSet<String>) -> Observation {
-    let mut observation = observation.clone();
-    for Reading { view, found, .. } in observation.readings.iter_mut().filter(|it| it.view.kind == ViewKind::Changed) {
+/// `None` if that leaves the observation as it is.
+pub(super) fn without_masked_updates(observation: &Observation, masks: &BTreeSet<String>) -> Option<Observation> {
+    let is_kept = |view: &View, row: &Value| {
         let is_compared = |column: &String| column != KEY && !masks.contains(&FieldId::new(view, column).name());
-        found.retain(|row| row.as_object().is_some_and(|cells| cells.keys().any(is_compared)));
+        view.kind != ViewKind::Changed || row.as_object().is_some_and(|cells| cells.keys().any(is_compared))
+    };
+    let is_whole =
+        |Reading { view, found, .. }: &Reading| !found.is_empty() && found.iter().all(|row| is_kept(view, row));
+    if observation.readings.iter().all(is_whole) {
+        return None;
+    }
+    let mut observation = observation.clone();
+    for Reading { view, found, .. } in &mut observation.readings {
+        found.retain(|row| is_kept(view, row));
     }
     observation.readings.retain(|reading| !reading.found.is_empty());
-    observation
+    Some(observation)
 }
 
 pub(crate) struct RowReader<'a> {

@@ -144,7 +144,7 @@ impl ApiState {
     /// The fields that differ: by view, the outermost first, and last the combinations in rows.
     pub fn differences(&self, other: &ApiState, masks: &BTreeSet<String>) -> Vec<FieldId> {
         if self.observation.is_of_rows {
-            let [ours, theirs] = [self, other].map(|it| ApiState::from(without_masked_updates(&it.observation, masks)));
+            let [ours, theirs] = [self, other].map(|it| it.without_masked_updates(masks));
             // A field that both make from the keys in the same way says no more than those.
             let derived = self.observation.derived_fields.intersection(&other.observation.derived_fields);
             let masks = masks.iter().chain(derived.map(|(field, _)| field)).cloned().collect();
@@ -193,6 +193,10 @@ impl ApiState {
             let Some(theirs) = other.view(&view.name) else { return false };
             view.fields.iter().any(|(field, ours)| theirs.get(field).is_some_and(|theirs| count(ours) > count(theirs)))
         })
+    }
+
+    fn without_masked_updates(&self, masks: &BTreeSet<String>) -> Cow<'_, ApiState> {
+        without_masked_updates(&self.observation, masks).map_or(Cow::Borrowed(self), |rest| Cow::Owned(rest.into()))
     }
 
     fn without_new_objects(&self) -> ApiState {

@@ -165,11 +165,12 @@ impl<S: Subject> Engine<S> {
         if !is_of_rows {
             self.run_in_turn(&[NEVER.into()], 1).await?;
         }
+        let effects = self.model.effects();
         let is_direct = |field: &FieldId| {
             if is_of_rows {
                 self.model.states().any(|state| state.view(&field.view).is_some())
             } else {
-                field.field == STATUS || self.model.has_effect_on(field)
+                field.field == STATUS || effects.contains(field)
             }
         };
         let is_indirect = !evidence.wrong_fields().iter().any(is_direct);
@@ -198,7 +199,7 @@ impl<S: Subject> Engine<S> {
         let is_sent = values.iter().any(|it| it.contains(TAG)) || self.rules.updated_fields.contains(&field.name());
         if field.field == STATUS || is_sent {
             0
-        } else if values[0].parse::<f64>().is_ok() && self.model.has_effect_on(field) {
+        } else if values[0].parse::<f64>().is_ok() && self.model.effects().contains(field) {
             RUNS_AGAINST_CHANCE_OF_NUMBER
         } else {
             RUNS_AGAINST_CHANCE

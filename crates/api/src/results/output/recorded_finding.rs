@@ -245,9 +245,10 @@ fn wrong_views<'a>(evidence: &StateEvidence, fields: &'a [FieldId]) -> Vec<&'a V
         let label = format!("\"<{view}>\"");
         evidence.trial.state.views().filter(|(_, all)| all.values().any(|it| it.contains(&label))).count()
     };
-    let parent = fields.iter().rev().max_by_key(|it| references(&it.view)).filter(|it| references(&it.view) > 0);
-    let with_wrong_value = fields.iter().filter(|it| it.field != STATUS);
-    distinct(parent.into_iter().chain(with_wrong_value).chain(fields).map(|field| &field.view))
+    let views = distinct(fields.iter().map(|field| &field.view));
+    let parent = views.iter().copied().rev().max_by_key(|view| references(view)).filter(|view| references(view) > 0);
+    let with_wrong_value = fields.iter().filter(|it| it.field != STATUS).map(|field| &field.view);
+    distinct(parent.into_iter().chain(with_wrong_value).chain(views))
 }
 
 fn page_text(run: &Execution, fields: &[&FieldId]) -> String {
