@@ -44,7 +44,7 @@ use search::SearchOutcome;
 const FORMS: [Form; 4] = [Form::Serial, Form::Snapshot, Form::Prefix, Form::Parallel];
 
 /// A short search solves at most this many transactions together.
-const SHORT_SEARCH_TRANSACTIONS: usize = 1000;
+const SHORT_SEARCH_TRANSACTIONS: usize = 250;
 
 /// Whether the transactions have an order of one form and variant.
 #[derive(Clone, Debug)]

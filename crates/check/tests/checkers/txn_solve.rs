@@ -356,7 +356,7 @@ fn only_the_requested_level_of_a_large_history_gets_long_searches() {
 
 #[test]
 fn every_level_of_a_small_history_is_decided_whichever_is_requested() {
-    let history = Run { transactions: 1000, keys: 100, broken: true, ..Run::SERIAL }.history();
+    let history = Run { transactions: 250, keys: 100, broken: true, ..Run::SERIAL }.history();
     let default_level = Level::find("strict-serializable").expect("a level");
     assert_eq!(check_level(&history, default_level, &Options::default()), check_transactions(&history));
 }
