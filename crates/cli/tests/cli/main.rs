@@ -71,6 +71,7 @@ mod load;
 mod load_shapes;
 mod logging;
 mod logs;
+mod long_loads;
 mod maelstrom;
 mod maelstrom_options;
 mod manual;
