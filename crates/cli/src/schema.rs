@@ -48,7 +48,7 @@ impl SchemaKind {
     pub(crate) fn file_name(self) -> &'static str {
         match self {
             SchemaKind::Plan => "assize-plan.schema.json",
-            SchemaKind::Suite => "assize-experiments.schema.json",
+            SchemaKind::Suite => "assize-suite.schema.json",
         }
     }
 

@@ -81,7 +81,7 @@ pub fn listen(runs: &Path, port: u16, open: bool) -> CliResult {
 
 /// Writes a private page that leads to the site. Other users could read the URL on a browser's command line.
 fn write_redirect(runs: &Path, url: &str) -> std::io::Result<PathBuf> {
-    let page = std::path::absolute(runs.join("assize-experiments.html"))?;
+    let page = std::path::absolute(runs.join("assize-serve.html"))?;
     let _ = std::fs::remove_file(&page);
     let mut file = File::options().write(true).create_new(true).mode(0o600).open(&page)?;
     writeln!(file, r#"<!DOCTYPE html><meta http-equiv="refresh" content="0; url={url}"><a href="{url}">assize</a>"#)?;

@@ -19,7 +19,7 @@ use crate::remote::ssh::SshHost;
 const BOOTSTRAP: &str = concat!(
     r#"d=$(mktemp -d "${1:-${TMPDIR:-/tmp}}/assize.XXXXXX") && cd "$d" && d=$PWD && shift || exit; "#,
     r#"trap 'cd /; rm -rf "$d"' EXIT; trap exit HUP INT TERM PIPE; "#,
-    r#"echo; echo "assize-reference-system $(uname -sm)"; head -c "$1" > assize && chmod 755 assize && shift && "$d/assize" "$@""#,
+    r#"echo; echo "assize-host $(uname -sm)"; head -c "$1" > assize && chmod 755 assize && shift && "$d/assize" "$@""#,
 );
 /// Pairs of an error text from ssh or the host, and the hint for it.
 const HINTS: [(&str, &str); 6] = [
@@ -93,7 +93,7 @@ fn upload(
     output: ChildStdout,
 ) -> Result<(BufReader<ChildStdout>, ChildStdin), String> {
     let mut output = BufReader::new(output);
-    let host_platform = read_line_with(&mut output, "assize-reference-system ")?;
+    let host_platform = read_line_with(&mut output, "assize-host ")?;
     let own_platform = format!("Linux {}", std::env::consts::ARCH);
     if host_platform != own_platform {
         return Err(format!("it is {host_platform}, and this program is built for {own_platform}"));
