@@ -44,6 +44,7 @@ pub struct RunResults {
     /// The consistency models that were checked.
     pub checks: Vec<Check>,
     /// The objectives and their results.
+    #[serde(deserialize_with = "crate::stored::objectives")]
     pub objectives: Vec<Objective>,
     /// The faults that the run has tested, and what it has not tested.
     #[serde(flatten)]

@@ -1,4 +1,4 @@
-//! Reads the findings of a stored `results.json`.
+//! Reads the findings and objectives of a stored `results.json`.
 //!
 //! The file has three lists. `findings` is the data, and `problems` and `anomalies` repeat it as text.
 //! Only `anomalies` has the pictures. Earlier versions stored just the text, so their findings are
@@ -7,7 +7,7 @@
 use history::verdicts::{AnomalyLocation, AnomalyType, Class};
 use serde::{Deserialize, Deserializer};
 
-use crate::{Anomaly, EvidenceLine, Finding, FindingKind, Problem, Severity, checks};
+use crate::{Anomaly, EvidenceLine, Finding, FindingKind, Objective, Problem, Severity, checks};
 
 /// The titles of earlier versions, each with its kind and check. Those that begin with a field are last.
 const TITLES: &[(&str, FindingKind, &str)] = &[
@@ -44,6 +44,15 @@ struct StoredFindings {
 pub(crate) fn findings<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Finding>, D::Error> {
     let stored = StoredFindings::deserialize(deserializer)?;
     Ok(if stored.has_all_as_data() { stored.with_counterexamples() } else { stored.recover_from_text() })
+}
+
+/// Reads the objectives of a file, in which only the reason says that a measurement was not trusted.
+pub(crate) fn objectives<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Objective>, D::Error> {
+    let mut objectives = Vec::<Objective>::deserialize(deserializer)?;
+    for objective in &mut objectives {
+        objective.is_untrusted = objective.reason.starts_with("untrusted");
+    }
+    Ok(objectives)
 }
 
 impl StoredFindings {
