@@ -74,14 +74,17 @@ impl RowTable<'_> {
         let empty = Value::from("<empty>");
         let others = self.executions.iter().flat_map(|(_, execution)| execution.state.found(self.view));
         let columns = BTreeSet::from_iter(others.filter_map(Value::as_object).flat_map(|other| other.keys()));
+        let telling = BTreeSet::from_iter(self.telling_columns.iter().copied());
+        // A telling name may also be that of a part of a column, or of several together.
+        let telling_names = self.telling_columns.join("\n");
         if self.view.kind == ViewKind::New {
-            let is_telling = |column: &str| self.telling_columns.contains(&column) || self.has_other_values(column);
+            let is_telling = |column: &str| telling.contains(column) || self.has_other_values(column);
             let is_lacking = |column: &&String| row.get(column).is_none() && is_telling(column);
             cells.extend(columns.into_iter().filter(is_lacking).map(|column| (column, &empty)));
         }
         cells.sort_by_cached_key(|(column, value)| {
             let is_telling =
-                self.telling_columns.iter().any(|it| it.contains(*column)) || self.has_other_values(column);
+                telling.contains(column.as_str()) || self.has_other_values(column) || telling_names.contains(*column);
             let says_little =
                 matches!(value.as_str(), Some("<time>" | "<secret>")) || value.is_boolean() || **value == 0;
             (!is_telling, says_little, !self.sent.contains(&plain_text(value)), !import::openapi::is_id(column))
