@@ -18,9 +18,12 @@ fn only_a_resource_that_is_gone_is_a_lost_write() {
     testkit::require!(&["/usr/bin/python3"]);
     let bench = Bench::new();
     bench.write("library.py", include_str!("openapi/library.py"));
-    let run = |resource: &str, bug: &str| {
+    let write_plan = |resource: &str, bug: &str| {
         let workload = import::openapi::draft_workload(LIBRARY, Some(resource)).expect("a draft");
         bench.write("plan.toml", &(HEAD.replace("BUG", bug) + &workload.sections));
+    };
+    let run = |resource: &str, bug: &str| {
+        write_plan(resource, bug);
         // The server fails its third request on purpose.
         bench.assize(&["run", "plan.toml", "--set", "objectives.error_share=5%"])
     };
@@ -32,5 +35,7 @@ fn only_a_resource_that_is_gone_is_a_lost_write() {
         run(resource, "stores-twice").expect(1).says(&["twice"]);
     }
     run("/books", "pages").expect(0);
-    run("/gifts", "pages").expect(2).says(&["the list has further pages"]);
+    // Answers that are not understood would count against a stated bound on errors.
+    write_plan("/gifts", "pages");
+    bench.assize(&["run", "plan.toml"]).expect(2).says(&["the list has further pages"]);
 }
