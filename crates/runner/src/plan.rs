@@ -162,6 +162,8 @@ pub struct PlannedChecks {
 pub struct ExecutionState {
     /// The run folder, once the run has begun.
     pub(crate) folder: Option<Folder>,
+    /// Set when the user wants that run to stop.
+    pub(crate) stop: crate::backend::stop::Stop,
     /// Empty until the fault scheduler has started them.
     pub(crate) hooks: RunHooks,
     /// What the nodes' clocks show at the start. A backend with a virtual clock sets it.

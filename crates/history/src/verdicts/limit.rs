@@ -5,8 +5,8 @@
 //! thousand steps and then returns `unknown`. Linear passes (tens of nanoseconds per operation) are
 //! not interrupted.
 
-use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 
 /// A cancellation handle that is cheap to clone and to poll. The default never stops a check.
@@ -25,6 +25,8 @@ struct LimitState {
     used: AtomicU64,
     /// The memory limit in bytes, and the reason to report when it is reached.
     memory: Option<(u64, &'static str)>,
+    /// A flag that stops the check too, and the reason to report then.
+    flag: Option<(Arc<AtomicBool>, &'static str)>,
 }
 
 impl Limit {
@@ -39,6 +41,11 @@ impl Limit {
         Limit { shared: Some(Arc::new(LimitState { memory: Some((max_bytes, reason)), ..LimitState::default() })) }
     }
 
+    /// Like [`Limit::new`], but also stops the check once `flag` is set, as by a signal handler.
+    pub fn with_flag(flag: Arc<AtomicBool>, reason: &'static str) -> Limit {
+        Limit { shared: Some(Arc::new(LimitState { flag: Some((flag, reason)), ..LimitState::default() })) }
+    }
+
     /// Stops every holder of a clone. Only the first `reason` is kept.
     pub fn stop(&self, reason: &'static str) {
         if let Some(shared) = &self.shared {
@@ -46,10 +53,12 @@ impl Limit {
         }
     }
 
-    /// The reason to stop, if there is one. Costs one load of a value that rarely changes.
+    /// The reason to stop, if there is one. Costs a few loads of values that rarely change.
     #[inline]
     pub fn exceeded(&self) -> Option<&'static str> {
-        self.shared.as_ref()?.reason.get().copied()
+        let shared = self.shared.as_ref()?;
+        let of_flag = || shared.flag.as_ref().filter(|(flag, _)| flag.load(Relaxed)).map(|(_, reason)| *reason);
+        shared.reason.get().copied().or_else(of_flag)
     }
 
     /// Reports progress: `done` of `total` units of work, usually operations.
@@ -105,6 +114,15 @@ impl Limit {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_flag_stops_a_check() {
+        let flag = Arc::new(AtomicBool::new(false));
+        let limit = Limit::with_flag(Arc::clone(&flag), "interrupted");
+        assert_eq!(limit.exceeded(), None);
+        flag.store(true, Relaxed);
+        assert_eq!(limit.exceeded(), Some("interrupted"));
+    }
 
     #[test]
     fn a_clone_is_stopped_with_the_first_reason() {

@@ -47,6 +47,11 @@ impl Stop {
         self.0.load(Ordering::Relaxed)
     }
 
+    /// Ends a check as soon as the stop is requested.
+    pub(crate) fn as_limit(&self) -> Limit {
+        Limit::with_flag(Arc::clone(&self.0), "the run was interrupted")
+    }
+
     /// Does some work, and stops its checks through `limit` if they go on for a second after the stop.
     pub(crate) fn cancelling<T>(&self, limit: &Limit, work: impl FnOnce() -> T) -> T {
         let (running, has_ended) = mpsc::channel::<()>();

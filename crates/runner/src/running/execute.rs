@@ -140,6 +140,7 @@ pub(crate) fn run_backend<'a>(
         journal.untested(entry)?;
     }
     plan.execution.folder = Some(journal.folder().clone());
+    plan.execution.stop = stop.clone();
     log::debug!("the run `{}` begins on the testbed `{}`", journal.folder().id(), plan.backend.name);
     let _lock = crate::test_commands::lock_shared_files(&plan, stop, |event| journal.emit(event))?;
     let outcome = backend.run(&mut plan, stop, &mut journal).map_err(|error| with_client_log(error, journal.folder()));

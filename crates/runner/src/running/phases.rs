@@ -12,7 +12,6 @@ use sut::{RunError, System};
 use workload::{Generator, LoadShape, Profile};
 
 use crate::backend::interface::Stages;
-use crate::backend::stop::Stop;
 use crate::checking::custom_model::CustomModel;
 use crate::checking::history_check::HistoryChecker;
 use crate::extension::hook::{HookStage, RunHooks};
@@ -65,6 +64,8 @@ pub struct PhaseRunner<'a> {
     hooks: RunHooks,
     checks_end: bool,
     checker: HistoryChecker,
+    /// Ends the checks between the rounds of final reads.
+    check_limit: check::Limit,
     custom_model: Option<CustomModel>,
     /// The run folder, which has the history and the faults so far.
     folder: Option<Folder>,
@@ -81,7 +82,7 @@ impl<'a> PhaseRunner<'a> {
     /// Returns the phase runner, and a borrow of the plan's system for the caller.
     pub fn new(plan: &'a mut RunPlan) -> (PhaseRunner<'a>, &'a System) {
         let checker = HistoryChecker::from_plan(plan);
-        let custom_model = CustomModel::from_plan(plan, &Stop::default());
+        let custom_model = CustomModel::from_plan(plan, &plan.execution.stop);
         let checks_end = plan.checks_end();
         let system = &plan.system;
         let script = plan.execution.folder.as_ref().and_then(|folder| {
@@ -108,6 +109,7 @@ impl<'a> PhaseRunner<'a> {
                 hooks: plan.execution.hooks.clone(),
                 checks_end,
                 checker,
+                check_limit: plan.execution.stop.as_limit(),
                 custom_model,
                 folder: plan.execution.folder.clone(),
                 start_time: Duration::ZERO,

@@ -121,10 +121,11 @@ impl PhaseRunner<'_> {
             }
             anomalies.iter().any(|anomaly| may_be_lag(anomaly.kind))
         };
+        let options = Options { limit: self.check_limit.clone(), ..Options::default() };
         if self.checker.workload.is_none() {
             let history = self.register_history(trial)?;
             let model = self.checker.model.as_deref().and_then(Model::find);
-            let check = || Some(self.checker.check(&history, model?, &Options::default()));
+            let check = || Some(self.checker.check(&history, model?, &options));
             return Ok(decide(Some(!self.checker.lost_writes(&history).is_empty()), &check));
         }
         let events = history::recorded::events_with(folder.path(), trial);
@@ -133,7 +134,8 @@ impl PhaseRunner<'_> {
             return Ok(true);
         }
         let has_losses = self.checker.losses(&events).map(|losses| !losses.is_empty());
-        Ok(decide(has_losses, &|| self.checker.check_events(&events, &CheckRequest::default()).ok()))
+        let request = CheckRequest { options, ..CheckRequest::default() };
+        Ok(decide(has_losses, &|| self.checker.check_events(&events, &request).ok()))
     }
 
     fn register_history(&self, trial: &[UnrecordedOperation]) -> Result<History, RunError> {
