@@ -1,7 +1,7 @@
 //! What a backend implements, and the parts that all backends share.
 //!
 //! - [`interface`]: the traits.
-//! - [`journal`]: records the run, and the [`machine`]; [`stop`] ends it early.
+//! - [`journal`]: records the run, and the [`machine`].
 //! - Before the load: [`fault_support`], [`build`], [`snapshot_cache`], [`startup`] with [`listeners`], [`fixture`],
 //!   [`tls`], [`addresses`].
 //! - During it: [`leader`], [`log_follower`], [`online`].
@@ -22,5 +22,4 @@ pub mod online;
 pub(crate) mod replicas;
 pub(crate) mod snapshot_cache;
 pub mod startup;
-pub(crate) mod stop;
 pub mod tls;

@@ -25,7 +25,7 @@
 //!
 //! The folders are private, so a public path does not change when a file moves.
 //!
-//! [`test_output`] parses what test runners print, and [`coverage`] merges coverage profiles.
+//! [`Stop`] ends a run early. [`test_output`] parses what test runners print, and [`coverage`] merges coverage profiles.
 
 #![deny(unsafe_code)]
 
@@ -39,6 +39,7 @@ mod reading;
 mod registry;
 mod run_folder;
 mod running;
+mod stop;
 mod test_commands;
 pub mod test_output;
 
@@ -56,7 +57,6 @@ pub use backend::leader::LeaderTracker;
 pub use backend::log_follower::LogFollower;
 pub use backend::replicas::logs::parse_replica_log_entry;
 pub use backend::snapshot_cache::{CachedSnapshot, SnapshotCache};
-pub use backend::stop::Stop;
 pub use backend::{addresses, fixture, leader, logs, machine, online, startup, tls};
 pub use checking::custom_model::CustomModel;
 pub use checking::evidence::load::TOO_FEW_CLIENTS;
@@ -92,4 +92,5 @@ pub use run_folder::{calls, folder, prune, record, secrets};
 pub use running::execute::{RunRequest, execute, execute_on};
 pub use running::phases::PhaseRunner;
 pub use running::{seeds, snapshot, trial};
+pub use stop::Stop;
 pub use test_commands::SdkMount;

@@ -22,6 +22,7 @@ use crate::extension::hook::RunHooks;
 use crate::extension::interface::{ExtensionSettings, HookInput};
 use crate::plan::tap::Tap;
 use crate::run_folder::folder::Folder;
+use crate::stop::Stop;
 
 pub(crate) mod accepted;
 mod admin;
@@ -163,7 +164,7 @@ pub struct ExecutionState {
     /// The run folder, once the run has begun.
     pub(crate) folder: Option<Folder>,
     /// Set when the user wants that run to stop.
-    pub(crate) stop: crate::backend::stop::Stop,
+    pub(crate) stop: Stop,
     /// Empty until the fault scheduler has started them.
     pub(crate) hooks: RunHooks,
     /// What the nodes' clocks show at the start. A backend with a virtual clock sets it.

@@ -8,9 +8,9 @@ use base::Fingerprint;
 use sut::RunError;
 
 use super::snapshot_cache::{CachedSnapshot, SnapshotCache};
-use super::stop::Stop;
 use crate::plan::build::Build;
 use crate::run_folder::event::Event;
+use crate::stop::Stop;
 
 const TIMEOUT: Duration = Duration::from_secs(1_800);
 

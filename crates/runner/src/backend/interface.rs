@@ -20,7 +20,6 @@ use crate::backend::fault_support::Unsupported;
 use crate::backend::journal::Journal;
 use crate::backend::snapshot_cache::CachedSnapshot;
 use crate::backend::startup::NotReady;
-use crate::backend::stop::Stop;
 use crate::extension::command_host::CommandHost;
 use crate::extension::scrape::ScrapeSender;
 use crate::plan::RunPlan;
@@ -29,6 +28,7 @@ use crate::run_folder::end_record::EndRecord;
 use crate::run_folder::event::Event;
 use crate::run_folder::node_text::error_excerpt;
 use crate::run_folder::record::LeaderRecord;
+use crate::stop::Stop;
 
 /// Runs the nodes of a system. The runner assumes nothing about where they are.
 pub trait Backend {

@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 use base::io_error::at;
 use sut::RunError;
 
-use crate::backend::stop::Stop;
+use crate::stop::Stop;
 
 /// Beyond this, the snapshots that were not used for longest are removed.
 const MAX_BYTES: u64 = 8 << 30;

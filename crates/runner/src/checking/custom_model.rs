@@ -18,12 +18,12 @@ use sut::{ModelCommand, RunError};
 use workload::custom::{self, DeclaredOperations};
 
 use self::process::ModelProcess;
-use crate::backend::stop::Stop;
 use crate::checking::evidence::answers;
 use crate::plan::RunPlan;
 use crate::run_folder::end_record::EndRecord;
 use crate::run_folder::folder::Folder;
 use crate::run_folder::record::FaultRecord;
+use crate::stop::Stop;
 
 mod process;
 

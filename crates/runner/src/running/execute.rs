@@ -10,7 +10,6 @@ use sut::RunError;
 use crate::backend::build;
 use crate::backend::interface::Backend;
 use crate::backend::journal::Journal;
-use crate::backend::stop::Stop;
 use crate::checking::analysis;
 use crate::checking::custom_model::CustomModel;
 use crate::checking::oracles;
@@ -23,6 +22,7 @@ use crate::run_folder::record::RunRecord;
 use crate::run_folder::secrets::Redact;
 use crate::running::run_files;
 use crate::running::snapshot;
+use crate::stop::Stop;
 
 /// A plan to run, and where to put the run.
 #[non_exhaustive]

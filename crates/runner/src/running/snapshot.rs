@@ -14,11 +14,11 @@ use sut::RunError;
 use self::input_files::{FileVersions, InputSearch};
 use crate::backend::interface::Backend;
 use crate::backend::journal::Journal;
-use crate::backend::stop::Stop;
 use crate::plan::RunPlan;
 use crate::run_folder::event::Event;
 use crate::run_folder::folder::{Folder, short_path};
 use crate::running::run_files;
+use crate::stop::Stop;
 
 mod input_files;
 

@@ -15,7 +15,7 @@ use sut::{ModelCommand, ProcessGroup};
 use tempfile::TempDir;
 
 use crate::backend::startup;
-use crate::backend::stop::Stop;
+use crate::stop::Stop;
 
 /// The first reply may have to wait for a compiler.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
