@@ -65,7 +65,7 @@ impl KeyChecker {
             verdict: report.verdict.name(),
             operations: history.len(),
             reason: match &report.verdict {
-                Verdict::Unknown { reason } => Some(reason.clone()),
+                Verdict::Unknown { reason, .. } => Some(reason.clone()),
                 _ => anomaly.map(|anomaly| anomaly.title.clone()),
             },
             counterexample: anomaly.map(|anomaly| anomaly.story.join("\n")),
