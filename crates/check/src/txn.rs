@@ -477,7 +477,7 @@ fn report(transactions: &Transactions, facts: Facts, undecided: OpenClasses, ord
     let name =
         |(class, variant)| TxnAnomaly { class, variant, story: vec![], transactions: vec![], cycle: vec![] }.name();
     let counts = facts.counts.iter().map(|(kind, count)| (name(*kind), *count)).collect();
-    let order = order.filter(|_| present.is_empty());
+    let order = if present.is_empty() { order } else { None };
     TxnReport { levels, anomalies, counts, transactions: transactions.len(), order, commits: Vec::new() }
 }
 

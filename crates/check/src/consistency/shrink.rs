@@ -13,7 +13,10 @@ const MAX_SHRINK_WORK: usize = 2_000_000;
 pub(super) fn shrink(sessions: &Sessions, limit: &Limit, broken: &mut dyn FnMut(&Sessions) -> bool) -> Vec<u32> {
     let mut work = MAX_SHRINK_WORK;
     let broken = |indices: &[u32]| {
-        work = work.checked_sub(indices.len()).filter(|_| limit.exceeded().is_none())?;
+        if limit.exceeded().is_some() {
+            return None;
+        }
+        work = work.checked_sub(indices.len())?;
         Some(broken(&sessions.only(indices)))
     };
     minimal((0..sessions.len() as u32).collect(), |indices| sessions.closed(&indices), broken)

@@ -98,7 +98,10 @@ fn explain_violation(history: &History, key: u32, small_witness: &[Cluster], lim
     };
     let mut work = MAX_SHRINK_WORK;
     let contradict = |indices: &[u32]| {
-        work = work.checked_sub(indices.len()).filter(|_| limit.exceeded().is_none())?;
+        if limit.exceeded().is_some() {
+            return None;
+        }
+        work = work.checked_sub(indices.len())?;
         Some(contradict(indices))
     };
     let witness_ops = minimal(witness_ops, |indices| indices, contradict);

@@ -15,7 +15,10 @@ const MAX_SHRINK_WORK: usize = 1_000_000;
 pub(super) fn shrink_with_needs(needs: &[Vec<u32>], limit: &Limit, contradicts: impl Fn(&[u32]) -> bool) -> Vec<u32> {
     let mut work = MAX_SHRINK_WORK;
     let contradicts = |indices: &[u32]| {
-        work = work.checked_sub(indices.len() + 1).filter(|_| limit.exceeded().is_none())?;
+        if limit.exceeded().is_some() {
+            return None;
+        }
+        work = work.checked_sub(indices.len() + 1)?;
         Some(contradicts(indices))
     };
     minimal((0..needs.len() as u32).collect(), |indices| closure(needs, indices), contradicts)

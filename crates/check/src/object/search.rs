@@ -89,7 +89,7 @@ where
         _ => {}
     }
     findings.extend(conclude(part.history, result, &indices, part.location(), || witness));
-    if let Some(found) = findings.found.first_mut().filter(|_| has_lost_value) {
+    if has_lost_value && let Some(found) = findings.found.first_mut() {
         found.because += "; more values are missing than the operations with unknown outcome can have removed";
     }
     findings

@@ -45,7 +45,9 @@ pub fn confirm(history: &History, kind: AnomalyType, suspects: &[u32], limit: &L
     }
     shrinker.budget.configurations = SHRINK_BUDGET;
     let witness = shrinker.with_last_write(shrinker.shrink(start));
-    if let Some(reason) = limit.exceeded().filter(|_| witness.len() > FEW_SUSPECTS) {
+    if witness.len() > FEW_SUSPECTS
+        && let Some(reason) = limit.exceeded()
+    {
         return Err(Verdict::unknown(reason));
     }
     let mut indices: BTreeSet<u32> = witness.iter().map(|op| op.index).collect();
@@ -154,7 +156,10 @@ impl WitnessShrinker {
     /// The writes that an operation can have seen, or else the nearest write of its value; and the
     /// mutation that rules out older ones. Empty once the check is stopped.
     fn sources(&self, op: &Op) -> Vec<Op> {
-        let Some(value) = op.step.needs().filter(|_| !self.is_stopped()) else { return Vec::new() };
+        if self.is_stopped() {
+            return Vec::new();
+        }
+        let Some(value) = op.step.needs() else { return Vec::new() };
         if self.writers_of(value).nth(1).is_none() {
             return self.writers_of(value).copied().collect();
         }

@@ -238,21 +238,7 @@ impl StoredRun {
         let mut results = self.base_results();
         results.performance.node_metrics = node_metrics::read(&self.folder, &mut results.notes);
         if !self.plan.load.is_sent || (!self.record.complete && self.history.is_empty()) {
-            let evidence = self.evidence();
-            let has_failed = !evidence.findings.is_empty() || self.nodes_check().verdict == Verdict::Invalid;
-            if self.record.complete || !self.plan.load.is_sent || has_failed {
-                results.notes.extend(evidence.notes);
-                results.extras.tables = self.review.tables.clone();
-                results.trust.trusted = true;
-                results.performance.nodes_over_time = report::growth::node_series(&self.footprints);
-                self.add_findings(&mut results, &self.find_lost_writes(), evidence.findings);
-            }
-            self.conclude(&mut results, evidence.checks);
-            self.add_timeline(&mut results, &[], None);
-            let traffic = self.add_diagrams(&mut results.findings);
-            self.add_summaries(&mut results, None, traffic.as_ref());
-            drop_untested_faults(&mut results, &evidence.untested_faults);
-            return Ok(results);
+            return Ok(self.results_without_load(results));
         }
         let checked = self.check_models(cached_report)?;
         // The counterexamples are those of the first model that is violated.
@@ -305,6 +291,25 @@ impl StoredRun {
         self.add_early_stop(&mut results);
         drop_untested_faults(&mut results, &evidence.untested_faults);
         Ok(results)
+    }
+
+    /// Completes the results of a run that has sent no load, or was cut short before it.
+    fn results_without_load(&self, mut results: RunResults) -> RunResults {
+        let evidence = self.evidence();
+        let has_failed = !evidence.findings.is_empty() || self.nodes_check().verdict == Verdict::Invalid;
+        if self.record.complete || !self.plan.load.is_sent || has_failed {
+            results.notes.extend(evidence.notes);
+            results.extras.tables = self.review.tables.clone();
+            results.trust.trusted = true;
+            results.performance.nodes_over_time = report::growth::node_series(&self.footprints);
+            self.add_findings(&mut results, &self.find_lost_writes(), evidence.findings);
+        }
+        self.conclude(&mut results, evidence.checks);
+        self.add_timeline(&mut results, &[], None);
+        let traffic = self.add_diagrams(&mut results.findings);
+        self.add_summaries(&mut results, None, traffic.as_ref());
+        drop_untested_faults(&mut results, &evidence.untested_faults);
+        results
     }
 
     /// Adds the measurements of the load, and returns those of its steps.

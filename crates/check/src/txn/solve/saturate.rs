@@ -214,7 +214,9 @@ impl<'a> Graph<'a> {
         let mut proof = BTreeMap::new();
         let mut paths = PathFinder::new(self);
         let mut pending = edges;
-        while let Some(edge) = pending.pop().filter(|_| limit.exceeded().is_none()) {
+        while limit.exceeded().is_none()
+            && let Some(edge) = pending.pop()
+        {
             if proof.contains_key(&edge) {
                 continue;
             }
