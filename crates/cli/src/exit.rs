@@ -127,7 +127,15 @@ pub fn write_file(path: &Path, text: impl AsRef<[u8]>) -> CliResult<()> {
 
 /// A flag that Ctrl-C and `kill` set.
 pub fn stop_on_signals() -> CliResult<Stop> {
-    Stop::on_signals().map_err(|error| Exit::Unavailable.error(format!("signals cannot be caught: {error}")))
+    let stop =
+        Stop::on_signals().map_err(|error| Exit::Unavailable.error(format!("signals cannot be caught: {error}")))?;
+    Ok(stop.giving_up_with(leave_analysis))
+}
+
+/// The nodes are stopped and the run is saved by then, so nothing is lost.
+fn leave_analysis() -> ! {
+    eprintln!("\ninterrupted before the report was written; `assize report` writes it from the run folder");
+    std::process::exit(Exit::Interrupted as i32)
 }
 
 impl From<Exit> for ExitCode {

@@ -14,10 +14,16 @@ const MIN_REPEAT_MS: u64 = 1000;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Most histories are checked in less time, so an interrupted run usually gets its verdict.
 const CHECK_GRACE: Duration = Duration::from_secs(1);
+/// How long the rest of the analysis may then take.
+const REPORT_GRACE: Duration = Duration::from_millis(800);
 
 /// Whether the user wants the run to stop. A signal handler sets it, and every wait loop reads it.
 #[derive(Clone, Debug, Default)]
-pub struct Stop(Arc<AtomicBool>);
+pub struct Stop {
+    is_set: Arc<AtomicBool>,
+    /// Ends the process. A library's caller has none, and waits.
+    give_up: Option<fn() -> !>,
+}
 
 impl Stop {
     /// A flag that SIGINT, SIGTERM and SIGHUP set. If SIGINT or SIGTERM comes again after a second
@@ -29,37 +35,51 @@ impl Stop {
         let stop = Stop::default();
         for signal in [SIGINT, SIGTERM] {
             exit_if_repeated(signal)?;
-            signal_hook::flag::register(signal, Arc::clone(&stop.0))?;
+            signal_hook::flag::register(signal, Arc::clone(&stop.is_set))?;
         }
         if !is_ignored(SIGHUP) {
-            signal_hook::flag::register(SIGHUP, Arc::clone(&stop.0))?;
+            signal_hook::flag::register(SIGHUP, Arc::clone(&stop.is_set))?;
         }
         Ok(stop)
     }
 
+    /// Lets `give_up` end the process if the analysis of a run is interrupted, and does not end soon.
+    #[must_use]
+    pub fn giving_up_with(self, give_up: fn() -> !) -> Stop {
+        Stop { give_up: Some(give_up), ..self }
+    }
+
     /// Requests the stop.
     pub fn set(&self) {
-        self.0.store(true, Ordering::Relaxed);
+        self.is_set.store(true, Ordering::Relaxed);
     }
 
     /// Whether the stop was requested.
     pub fn is_set(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
+        self.is_set.load(Ordering::Relaxed)
     }
 
     /// Ends a check as soon as the stop is requested.
     pub(crate) fn as_limit(&self) -> Limit {
-        Limit::with_flag(Arc::clone(&self.0), "the run was interrupted")
+        Limit::with_flag(Arc::clone(&self.is_set), "the run was interrupted")
     }
 
     /// Does some work, and stops its checks through `limit` if they go on for a second after the stop.
+    /// Not every computation polls a limit, so the work is given up soon after that. But a run that was
+    /// stopped earlier gets its report, because that is what the user is waiting for.
     pub(crate) fn cancelling<T>(&self, limit: &Limit, work: impl FnOnce() -> T) -> T {
         let (running, has_ended) = mpsc::channel::<()>();
+        let give_up = if self.is_set() { None } else { self.give_up };
         let watch = move || {
             let is_running_after = |time| has_ended.recv_timeout(time) == Err(RecvTimeoutError::Timeout);
             while !self.is_set() && is_running_after(POLL_INTERVAL) {}
             if is_running_after(CHECK_GRACE) {
                 limit.stop("the check was interrupted; `assize check` repeats it");
+            }
+            if let Some(give_up) = give_up
+                && is_running_after(REPORT_GRACE)
+            {
+                give_up();
             }
         };
         base::thread::scope(|scope| {
