@@ -11,6 +11,8 @@ use crate::script::testing;
 
 /// Pairs get about one in so many requests, so that they do not keep a large API from being learnt.
 const PAIR_SHARE_DIVISOR: u64 = 3;
+/// Until so many writes have been tried, every step is saved.
+const FREQUENT_SAVES: usize = 32;
 
 /// The run's objects must be removed, and `session.app.api` consistent. Breaks if learning has to end.
 pub(super) async fn step_done(
@@ -20,10 +22,13 @@ pub(super) async fn step_done(
 ) -> ApiResult<ControlFlow<()>> {
     // An interrupt makes requests fail, so the last step may have dropped what works.
     session.channel.check_stage()?;
+    let is_save_due = save_points(writes_tried) > save_points(session.record.learning.writes_tried);
     session.record.learning.writes_tried = writes_tried.min(writes);
     session.record.learning.writes = writes;
     session.record.learning.is_unfinished = true;
-    save(session);
+    if is_save_due || writes_tried < FREQUENT_SAVES || writes_tried >= writes {
+        save(session);
+    }
     while let Some(pair) = next_pair(session) {
         test_pair(session, &pair).await?;
     }
@@ -31,6 +36,11 @@ pub(super) async fn step_done(
         session.record.has_working_resources() && session.files.folder.file(LearningRecord::END_FILE).exists();
     session.record.learning.is_cut_short = must_end;
     Ok(if must_end { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+}
+
+/// Saving takes longer as more is learnt. So it happens eight times while the number of writes doubles.
+fn save_points(writes_tried: usize) -> u32 {
+    (writes_tried.max(1) as u128).saturating_pow(8).ilog2()
 }
 
 /// Writes the API file and the record.
@@ -64,6 +74,8 @@ async fn test_pair(session: &mut ApiSession, pair: &[ApiOperation]) -> ApiResult
     learning.pairs.clone_from(&session.record.pairs);
     if let Some(finding) = session.record.findings.first() {
         learning.finding = Some((session.files.folder.id(), finding.clone()));
+        // The finding may need operations that are not saved yet.
+        save(session);
     }
     session.save_record();
     session.channel.check_stage()
