@@ -6,11 +6,11 @@ import random
 import resource
 import sys
 
-from . import files, histories, interfaces, kafka, requests, runs, scenarios, searches, table
+from . import experiments, files, histories, interfaces, kafka, requests, runs, scenarios, searches, spark, table
 from .processes import MEASURED_CORE
 from .row import Result, Row, measure
 
-GROUPS = [histories, interfaces, files, requests, scenarios, runs, searches, kafka]
+GROUPS = [histories, interfaces, files, requests, scenarios, runs, experiments, searches, kafka, spark]
 ROWS: list[Row] = [row for group in GROUPS for row in group.ROWS]
 
 

@@ -253,7 +253,7 @@ ROWS = [
     ),
     check("kv", strings, unknown_percent=1, is_exponential=True),
     check("fifo-queue", queue, unknown_percent=2),
-    check("stack", partial(queue, is_stack=True), unknown_percent=1),
+    check("stack", partial(queue, is_stack=True), unknown_percent=1, is_exponential=True),
     check("priority-queue", priority_queue, "--workload=priority-queue", unknown_percent=1),
     check("set-full", growing_set, "--workload=set-full", unknown_percent=2),
     check("linearizable counter", counter, "--model=linearizable", size=10_000, unknown_percent=2, is_exponential=True),

@@ -7,9 +7,10 @@ from .processes import OUT, Cost, assize, run, start_command
 from .row import Baseline, Job, Row, Setup, write
 from .scenarios import run_plan
 
+# Without snapshots, each restart would replay the whole log, and Raft's own work would grow with the square.
 SIMULATED_PLAN = """
 testbed = "simulated"
-system = {{ kind = "raft-kv", nodes = 3, heartbeat = "300ms", election_timeout = "1s..2s" }}
+system = {{ kind = "raft-kv", nodes = 3, heartbeat = "300ms", election_timeout = "1s..2s", snapshot_entries = 1000 }}
 workload = {{ kind = "register", keys = 16 }}
 load.rate = "20/s"
 phases.load = "{seconds}s"

@@ -1,9 +1,10 @@
-"""`assize explore` on applications."""
+"""`assize explore` on applications, and the draft for an API."""
 
 import json
 from dataclasses import replace
+from pathlib import Path
 
-from .files import JSON, names
+from .files import JSON, names, reading
 from .processes import OUT, PROGRAMS, PYTHON, Cost, assize, serving, start_command
 from .row import Baseline, Job, Row, Setup, write
 from .runs import START_NOTES
@@ -20,11 +21,11 @@ def openapi_file(setup: Setup) -> str:
         properties: dict[str, object] = {"id": {"type": "integer", "readOnly": True}, **texts}
         schemas[name] = {"type": "object", "required": ["title"], "properties": properties}
         content = {"content": {JSON: {"schema": {"$ref": f"#/components/schemas/{name}"}}}}
-        reading = {"responses": {"200": {"description": "Success", **content}}}
-        writing = {"requestBody": content, **reading}
+        read = {"responses": {"200": {"description": "Success", **content}}}
+        writing = {"requestBody": content, **read}
         parameters = [{"name": "id", "in": "path", "required": True, "schema": {"type": "integer"}}]
-        paths[f"/{name}s"] = {"get": reading, "post": writing}
-        paths[f"/{name}s/{{id}}"] = {"parameters": parameters, "get": reading, "patch": writing, "delete": reading}
+        paths[f"/{name}s"] = {"get": read, "post": writing}
+        paths[f"/{name}s/{{id}}"] = {"parameters": parameters, "get": read, "patch": writing, "delete": read}
     about = {"openapi": "3.0.3", "info": {"title": "notes", "version": "1"}}
     return write("openapi.json", json.dumps({**about, "paths": paths, "components": {"schemas": schemas}}))
 
@@ -45,6 +46,19 @@ def first_run(setup: Setup) -> Job:
         return cost
 
     return Job(explore, application.pop)
+
+
+COMPOSE_FILE = 'services: {notes: {image: notes, ports: ["8000:8000"]}}'
+
+
+def project(setup: Setup) -> str:
+    write("compose.yaml", COMPOSE_FILE)
+    return openapi_file(replace(setup, size=max(1, setup.size // 5)))
+
+
+def new_system(file: str) -> Cost:
+    Path("notes.toml").unlink(missing_ok=True)
+    return assize("new", "system", "notes", "--from=compose.yaml", f"--openapi={file}")
 
 
 CHECKOUT_PLAN = """
@@ -81,6 +95,7 @@ def large_row(setup: Setup) -> Job:
 
 
 ROWS = [
+    reading("new: a draft from OpenAPI", 10_000, "operations", project, "JSON", new_system),
     Row("explore: the first run with `--openapi`", 500, "operations", Baseline("the application"), first_run),
     Row("explore: a recording, with a large JSON row", 3000, "fields", Baseline("a row of one field"), large_row),
 ]
