@@ -159,7 +159,7 @@ fn a_bad_history_is_65() {
 fn what_is_not_there_is_66() {
     check(&["run", "raft-kw"], 66, &["there is no plan `raft-kw`", "did you mean `raft-kv`?"]);
     check(&["run", "."], 66, &["`.` is a folder, not a plan"]);
-    check(&["run", "/proc/self/exe"], 66, &["the plan `/proc/self/exe` cannot be read: "]);
+    check(&["run", "/bin/sh"], 66, &["the plan `/bin/sh` cannot be read: "]);
     check(&["check", "nowhere.jsonl"], 66, &["nowhere.jsonl"]);
     check(&["report", "runs/nowhere"], 66, &["runs/nowhere"]);
     check(&["report"], 66, &["runs/latest"]);
