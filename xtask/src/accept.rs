@@ -133,6 +133,12 @@ const STEPS: &[Step] = &[
         run: |acceptance| crate::kafka::install().and_then(|()| ignored_tests("kafka::", acceptance)),
     },
     Step {
+        name: "kubernetes",
+        promise: "on a cluster of two nodes, each fault works, a run can attach, and a killed run leaves nothing behind",
+        runs: 1,
+        run: |acceptance| crate::tools::KUBERNETES.install().and_then(|_| ignored_tests("kubernetes::", acceptance)),
+    },
+    Step {
         name: "fixes",
         promise: "of ten published fixes, at least eight are found within 60 CPU-seconds each when they are taken out of raft-rs",
         runs: 1,

@@ -47,6 +47,12 @@ const NEEDS: &[(&str, &str)] = &[
     ("clamscan", "clamav"),
     ("curl", "curl"),
     ("xz", "xz-utils"),
+    ("containerd", "containerd"),
+    ("runc", "runc"),
+    ("/usr/lib/cni/ptp", "containernetworking-plugins"),
+    ("/usr/share/doc/busybox-static", "busybox-static"),
+    ("iptables", "iptables"),
+    ("openssl", "openssl"),
 ];
 
 /// Only needed if no Docker engine answers.

@@ -19,7 +19,7 @@ use std::path::PathBuf;
 use std::thread::ScopedJoinHandle;
 
 use crate::docker::Docker;
-use crate::{all_errors, fuzz, install, javascript, kafka, output, python, root, site, skips, step};
+use crate::{all_errors, fuzz, install, javascript, kafka, output, python, root, site, skips, step, tools};
 use checklist::{Checklist, FAILED, NOT_RUN, Settings};
 use nextest::Nextest;
 use tiers::Tier;
@@ -158,7 +158,9 @@ impl TestRun {
     fn install(&self) {
         let packages = || install::run().or_else(|why| skips::add("installing packages", &why));
         let kafka = || kafka::install().or_else(|why| skips::add("installing Kafka", &why));
-        self.step(INSTALL, || all_errors([packages(), python::install(), kafka()]));
+        let kubernetes =
+            || tools::KUBERNETES.install().map(drop).or_else(|why| skips::add("installing Kubernetes", &why));
+        self.step(INSTALL, || all_errors([packages(), python::install(), kafka(), kubernetes()]));
     }
 
     /// Starts an engine only if we may change the machine.

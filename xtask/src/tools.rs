@@ -9,6 +9,7 @@ use crate::{root, step, text};
 /// A program, and where it comes from.
 pub(crate) struct Tool {
     program: &'static str,
+    /// With spaces between several.
     conda_package: &'static str,
     /// Building it takes minutes, so this is only for machines without micromamba.
     cargo_package: Option<&'static str>,
@@ -22,6 +23,12 @@ pub(crate) const COMPOSE: Tool =
     Tool { program: "docker-compose", conda_package: "docker-compose=5", cargo_package: None };
 pub(crate) const BUILDX: Tool =
     Tool { program: "docker-buildx", conda_package: "docker-buildx=0.34.1", cargo_package: None };
+/// The servers and the client of the tests' cluster.
+pub(crate) const KUBERNETES: Tool = Tool {
+    program: "kubelet",
+    conda_package: "kubernetes-server=1.34 kubernetes-node=1.34 kubernetes-client=1.34 etcd coredns",
+    cargo_package: None,
+};
 
 impl Tool {
     /// Its path, if it is installed.
@@ -37,7 +44,8 @@ impl Tool {
         }
         let folder = text(&self.folder());
         if on_path("micromamba") {
-            step("micromamba", &["create", "-qy", "-p", &folder, "-c", "conda-forge", self.conda_package], &[])?;
+            let create = ["create", "-qy", "-p", &folder, "-c", "conda-forge"];
+            step("micromamba", &Vec::from_iter(create.into_iter().chain(self.conda_package.split(' '))), &[])?;
         } else {
             let package = self.cargo_package.ok_or(format!("`{}` is installed with micromamba", self.conda_package))?;
             step("cargo", &["install", "--locked", "--debug", "--root", &folder, package], &[])?;

@@ -1,4 +1,4 @@
-//! `assize agent`: a load agent, which a controller starts. Also builds the job of `assize load
+//! `assize agent`: a load agent or the worker in a pod, which a controller starts. Also builds the job of `assize load
 //! --agents` from its command line and input files.
 
 use std::ffi::OsString;
@@ -9,6 +9,7 @@ use std::time::Duration;
 use base::io_error::at;
 use clap::Args;
 use load::agents::{AgentLoad, Job, MemoryFile};
+use remote_backend::kubernetes;
 
 use crate::arguments::Command;
 use crate::exit::{CliResult, Exit};
@@ -18,17 +19,19 @@ use crate::load::LoadOptions;
 #[derive(Args, Debug)]
 pub struct AgentOptions {
     /// Whose agent it is
-    #[arg(value_parser = [local_backend::AGENT_KIND, url_load::AGENT_KIND])]
+    #[arg(value_parser = [local_backend::AGENT_KIND, url_load::AGENT_KIND, kubernetes::worker::AGENT_KIND])]
     kind: String,
     /// After how many milliseconds a silent controller is given up
     max_silence_ms: u64,
 }
 
-/// Sends load until the controller is gone.
+/// Serves until the controller is gone.
 pub fn command(options: &AgentOptions) -> CliResult {
     let max_silence = Duration::from_millis(options.max_silence_ms);
     let served = if options.kind == url_load::AGENT_KIND {
         load::agents::serve(max_silence, |job, _| build_url_load(job))
+    } else if options.kind == kubernetes::worker::AGENT_KIND {
+        kubernetes::worker::serve(max_silence)
     } else {
         local_backend::serve_as_agent(&::run::REGISTRY, max_silence)
     };

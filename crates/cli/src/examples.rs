@@ -55,6 +55,8 @@ examples! {
         "kv.proto" "right.toml" "scenario.toml" "store.py" "websocket.toml" "wrong.toml";
     "hosts", "a script that makes hosts for `--hosts` on this machine":
         "with-hosts";
+    "kubernetes", "a Deployment whose rollout loses requests, and a StatefulSet of etcd":
+        "etcd.toml" "etcd.yaml" "web.yaml";
     "nginx", "nginx in front of an application in Compose; the wrong one keeps a stale address":
         "app.conf" "compose.yaml" "make-image.sh" "plan.toml" "right.conf" "wrong.conf";
     "payments", "a shop that retries after a 503, and pays twice without an idempotency key":

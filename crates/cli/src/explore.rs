@@ -21,6 +21,7 @@ use crate::arguments::{Setting, setting};
 use crate::exit::{CliResult, Exit, exit_of, stop_on_signals, usage};
 use crate::run::RunOptions;
 use crate::run::record::{self, AfterRecording};
+use crate::test_command::is_compose_file;
 
 pub const HELP: &str = "\
 The plan needs no fault schedule. Each seed draws its own faults, latencies, client timeouts and workload. Other runs \
@@ -132,7 +133,7 @@ pub fn command(mut options: ExploreOptions) -> CliResult {
     search.passed_plain_run = passed_plain_run;
     search.resume = options.resume;
     search.real_time = options.real_time || options.plan.as_deref().is_some_and(openapi::is_url);
-    search.is_draft = options.plan.as_deref().is_some_and(openapi::is_compose_file);
+    search.is_draft = options.plan.as_deref().is_some_and(is_compose_file);
     // Two runs of a command would share the files of the project.
     search.jobs = options.jobs.map_or(if has_command { 1 } else { usize::MAX }, usize::from);
     search.spark_command = options.spark.as_deref().map(crate::python::explore).transpose()?;
@@ -181,7 +182,7 @@ fn search_plan(target: &str, options: &ExploreOptions) -> CliResult<SearchPlan> 
         Some(description) => openapi::plan(target, description),
         None if !options.har.is_empty() => har::plan(target, &options.har, options.resume.as_deref()),
         None if !options.command.is_empty() => command_plan::with_services(target, options),
-        None if openapi::is_url(target) || openapi::is_compose_file(target) => Err(usage(
+        None if openapi::is_url(target) || is_compose_file(target) => Err(usage(
             "to search without a plan, add `--har FILE`, `--openapi FILE` or `-- COMMAND`; \
              or draft a plan with `assize new system`",
         )),

@@ -49,6 +49,7 @@ mod memory;
 mod metrics;
 mod new;
 mod new_compose;
+mod new_kubernetes;
 mod new_openapi;
 mod node;
 mod options;

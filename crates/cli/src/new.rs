@@ -9,6 +9,7 @@ use run::registry::products::{MAIN_PLAN, PRODUCTS, Product};
 use runner::folder::shell_word;
 
 use crate::exit::{CliError, CliResult, Exit, unwritable, usage};
+use crate::new_kubernetes::names_manifests;
 use crate::new_openapi::{OpenApiOptions, with_workload};
 use crate::schema::SchemaKind;
 
@@ -64,7 +65,7 @@ pub fn command(template: PlanTemplate, name: &str, from: Option<&str>, api: &Ope
     };
     let stem = name.trim_end_matches('/').trim_end_matches(".toml");
     let short = stem.rsplit('/').next().unwrap_or(stem);
-    if let Some(source) = from.filter(|source| crate::new_compose::is_compose_file(source)) {
+    if let Some(source) = from.filter(|source| crate::new_compose::is_compose_file(source) || names_manifests(source)) {
         return write_draft(source, api, short, &format!("{stem}.toml"));
     }
     if api.openapi.is_some() {
@@ -84,10 +85,12 @@ pub fn command(template: PlanTemplate, name: &str, from: Option<&str>, api: &Ope
     Ok(Exit::Success)
 }
 
-/// Drafts a plan for the Compose file `source`.
+/// Drafts a plan for a Compose file, or for manifests.
 fn write_draft(source: &str, api: &OpenApiOptions, name: &str, file: &str) -> CliResult {
     let workload = api.draft_workload()?;
-    let mut draft = crate::new_compose::draft(source, name, Path::new(file))?;
+    let is_for_cluster = names_manifests(source);
+    let drafter = if is_for_cluster { crate::new_kubernetes::draft } else { crate::new_compose::draft };
+    let mut draft = drafter(source, name, Path::new(file))?;
     if let Some(workload) = &workload {
         draft = with_workload(&draft, workload);
         workload.notes.iter().for_each(|note| println!("{note}"));
@@ -98,7 +101,9 @@ fn write_draft(source: &str, api: &OpenApiOptions, name: &str, file: &str) -> Cl
         println!("wrote {}", script.display());
     }
     crate::new_compose::print_todos(&draft, file);
-    println!("wrote {file}; edit it, then: assize try {}", shell_word(file));
+    let word = shell_word(file);
+    let next = if is_for_cluster { format!("run {word} --context NAME") } else { format!("try {word}") };
+    println!("wrote {file}; edit it, then: assize {next}");
     Ok(Exit::Success)
 }
 

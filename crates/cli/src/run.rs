@@ -35,6 +35,9 @@ pub struct RunOptions {
     /// Run the nodes on these hosts through ssh, like `db1,db2,admin@db3`
     #[arg(long, value_name = "HOSTS", value_delimiter = ',', conflicts_with = "spark")]
     pub hosts: Vec<String>,
+    /// Run manifests, or a plan of the kind `kubernetes`, on the cluster of this context of `kubectl`
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["hosts", "spark"])]
+    pub context: Option<String>,
     /// Run it N times, with consecutive seeds, and say how often it was valid
     #[arg(long, value_name = "N", conflicts_with = "until_invalid", value_parser = clap::value_parser!(u32).range(1..))]
     pub times: Option<u32>,
@@ -118,6 +121,7 @@ fn run_series(
         let hosts = plan::FromValue::literal(&options.hosts);
         set.extend([("testbed".into(), remote_backend::ssh::BACKEND.name.into()), ("ssh.hosts".into(), hosts)]);
     }
+    set.extend(options.context.iter().map(|name| ("kubernetes.context".into(), plan::toml_text::string(name))));
     // The link `latest` is about to move.
     let stored_run = Path::new(plan).canonicalize().ok().and_then(|file| Folder::open(file.parent()?).ok());
     let metrics = options.metrics.map(crate::metrics::bind).transpose()?;
@@ -347,8 +351,11 @@ fn with_program(results: &report::RunResults) -> report::RunResults {
     results
 }
 
-/// Name and text of a plan: a file, or the name of a built-in plan.
+/// Name and text of a plan: a file, the name of a built-in plan, or the draft for manifests.
 pub fn plan_text(name: &str) -> Result<(String, String), RunError> {
+    if crate::new_kubernetes::names_manifests(name) {
+        return crate::new_kubernetes::unsaved_draft(name).map_err(RunError::NotFound);
+    }
     match base::text::read(Path::new(name)) {
         Ok(text) => Ok((name.to_string(), text)),
         Err(error) => match run::registry::plans::find_text(name) {

@@ -43,7 +43,8 @@ pub(crate) fn plan_for(target: &str, test_name: &str, command: &[String]) -> Cli
 }
 
 pub(crate) fn is_compose_file(target: &str) -> bool {
-    Path::new(target).extension().is_some_and(|extension| extension == "yaml" || extension == "yml")
+    let is_yaml = Path::new(target).extension().is_some_and(|extension| extension == "yaml" || extension == "yml");
+    is_yaml && !crate::new_kubernetes::names_manifests(target)
 }
 
 /// As in Compose, the project has the name of its folder.
@@ -57,6 +58,10 @@ pub(crate) fn from_compose_file(file: &str) -> CliResult<String> {
 fn from_plan(plan: &str) -> CliResult<String> {
     let (name, text) = crate::run::plan_text(plan)?;
     let document = run::REGISTRY.parse_document(&name, &text).map_err(RunError::Plan)?;
+    if crate::new_kubernetes::names_manifests(plan) {
+        // A draft has no file that could be extended.
+        return Ok(text.split("[client]").next().unwrap_or_default().into());
+    }
     let replaced = Vec::from_iter(REPLACED.into_iter().filter(|part| document.has(part)));
     if !replaced.is_empty() {
         eprintln!("note: the command takes the place of the plan's `{}`", replaced.join("`, `"));

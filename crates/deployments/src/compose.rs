@@ -50,6 +50,7 @@ pub use builds::ImageBuild;
 pub use copies::{holds_runs, paths_to_copy, resolve_path};
 pub use database_probe::read_database_replies;
 pub use dependencies::{ServiceDependency, StartCondition};
+pub(crate) use draft::{ServiceGuess, guess_services, relative};
 pub use draft::{draft_from_config, draft_plan, draft_system, drafted_roles};
 pub use healthcheck::{Healthcheck, ImageHealthchecks};
 pub use isolation::bound_folder;

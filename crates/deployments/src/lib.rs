@@ -3,6 +3,7 @@
 //!
 //! - [`command`]: nodes that a plan defines by commands, or by the endpoints of a running system.
 //! - [`compose`]: the services of a Compose file, and drafts of plans from one.
+//! - [`kubernetes`]: the pods of manifests or of a running workload, and drafts of plans from manifests.
 //! - [`etcd`]: a cluster of etcd.
 //! - [`certificates`]: the throwaway certificate authority of a run.
 
@@ -12,3 +13,4 @@ pub mod certificates;
 pub mod command;
 pub mod compose;
 pub mod etcd;
+pub mod kubernetes;

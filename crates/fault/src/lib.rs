@@ -71,6 +71,7 @@ pub use kinds::new_address::NEW_ADDRESS;
 pub use kinds::operator_action::{ACTION, OperatorAction};
 pub use kinds::partition::{ISOLATE, PARTITION, Partition, PartitionShape};
 pub use kinds::pause::{PAUSE, Pause};
+pub use kinds::pods::{DELETE_POD, EVICT, PodChange, ROLLOUT, SCALE};
 pub use kinds::power_cut::{POWER_CUT, PowerCut};
 pub use kinds::reorder::REORDER;
 pub use kinds::reset::RESET;

@@ -40,6 +40,10 @@ pub static FAULTS: &[&FaultKind] = &[
     &crate::KILL_PROCESS,
     &crate::DNS,
     &crate::NEW_ADDRESS,
+    &crate::DELETE_POD,
+    &crate::EVICT,
+    &crate::ROLLOUT,
+    &crate::SCALE,
 ];
 
 /// A kind of fault: its documentation, and how to read its options from a plan.

@@ -144,7 +144,7 @@ const SECTION: Section = Section {
         field(
             "faults",
             "list of kinds of faults",
-            "kill, pause, rolling-restart, partition, delay, loss, flaky, slow-disk, hold, action, kill-process; between services also reset, lost-reply and http-error; in Compose also dns and new-address; and those of the plan's schedule that destroy no synced data",
+            "kill, pause, rolling-restart, partition, delay, loss, flaky, slow-disk, hold, action, kill-process; between services also reset, lost-reply and http-error; in Compose also dns and new-address; on Kubernetes also delete-pod, evict, rollout and scale; and those of the plan's schedule that destroy no synced data",
             "the failure model: the faults that the system should survive",
         ),
         field("nodes", "list of texts", "all", "the nodes, roles or services that faults may hit"),

@@ -73,6 +73,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("recording", simulator::RECORDING),
     ("script", simulator::SCRIPT),
     ("compose", tools::COMPOSE),
+    ("manifests", tools::MANIFESTS),
     ("plan-import", tools::PLAN_IMPORT),
     ("openapi", tools::OPENAPI),
     ("api-file", tools::API_FILE),

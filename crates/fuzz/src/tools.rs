@@ -70,6 +70,21 @@ pub const COMPOSE: Target = (
     },
 );
 
+/// The objects that `kubectl` has read from manifests, which are relocated, and from which a plan is drafted.
+pub const MANIFESTS: Target = (
+    |bytes| with_text(bytes, deployments::kubernetes::draft_from_objects),
+    || {
+        texts(&[r#"[{"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "a", "namespace": "n"},
+  "spec": {"replicas": 2, "template": {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"image": "etcd",
+    "ports": [{"name": "p", "containerPort": 80}], "env": [{"name": "NAMESPACE", "value": "a.n.svc"}],
+    "readinessProbe": {"httpGet": {"port": "p", "path": "/"}}}]}}}},
+ {"kind": "Service", "metadata": {"name": "a"},
+  "spec": {"type": "NodePort", "selector": {"a": "b"}, "ports": [{"port": 1, "targetPort": "p"}]}},
+ {"kind": "NetworkPolicy", "metadata": {}, "spec": {"ingress": [], "egress": [{}]}},
+ {"kind": "Secret", "metadata": {}, "data": {"a": "YS5u"}}]"#])
+    },
+);
+
 /// HAR files, curl commands and JMeter test plans.
 pub const PLAN_IMPORT: Target = (
     |bytes| with_text(bytes, plan_import),

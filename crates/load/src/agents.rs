@@ -40,5 +40,5 @@ pub use agent::{AgentLoad, serve};
 pub use job::{Job, MemoryFile};
 pub use protocol::Counters;
 pub use recording::AgentRecorder;
-pub use settings::{AgentSettings, AgentSpec};
+pub use settings::{AgentLauncher, AgentSettings, AgentSpec};
 pub use team::{AgentTeam, TeamProgress};

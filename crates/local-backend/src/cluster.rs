@@ -27,6 +27,7 @@ use crate::command_faults::CommandFaults;
 use crate::commands::ChildCommands;
 use crate::dns::DnsFaults;
 use crate::nodes::LocalNodes;
+use crate::orchestration::OrchestratedFaults;
 use crate::processes::failed;
 use crate::readiness::PendingReadiness;
 
@@ -57,6 +58,8 @@ pub(crate) struct LocalCluster<'a> {
 /// The fault mechanisms of all backends that run by the wall clock.
 pub(crate) fn mechanisms<'a>() -> FaultMechanisms<LocalCluster<'a>> {
     FaultMechanisms::new(vec![
+        // It comes first, because a mechanism is asked again while a later one is still healing.
+        Box::new(OrchestratedFaults),
         Box::new(Actions::default()),
         Box::new(FlowFaults::default()),
         Box::new(DnsFaults),

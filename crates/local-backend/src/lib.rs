@@ -31,6 +31,7 @@ mod launcher;
 mod load_agents;
 mod node_users;
 mod nodes;
+mod orchestration;
 mod pending_heals;
 mod processes;
 mod readiness;
@@ -46,7 +47,7 @@ pub use launcher::{exit_hint, node_exit, not_ready};
 pub use load_agents::{AGENT_KIND, serve_as_agent};
 pub use nodes::{
     ClientPlacement, DelayedLogs, DnsControl, FlowControl, HealthChecks, HostProcesses, LinkTraffic, LocalNodes,
-    ResourceMeter, Services, TappedNetwork,
+    Orchestrator, ResourceMeter, Services, TappedNetwork,
 };
 pub use pending_heals::{HealCommand, PendingHeal};
 pub use run::run_nodes;

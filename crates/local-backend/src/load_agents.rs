@@ -61,7 +61,7 @@ impl PlanAgents {
         folder: &Folder,
     ) -> Result<Option<PlanAgents>, RunError> {
         let Some(settings) = plan.load.agents.clone() else { return Ok(None) };
-        let is_loopback = plan.system.servers(nodes.site()).endpoints.iter().any(|it| it.ip().is_loopback());
+        let is_loopback = plan.system.servers(nodes.agents_site()).endpoints.iter().any(|it| it.ip().is_loopback());
         let remote = settings.agents.iter().find(|agent| !agent.is_local());
         if let Some(agent) = remote.filter(|_| is_loopback || nodes.load_namespace().is_separate()) {
             let location =

@@ -11,8 +11,8 @@ use sut::{RunError, Site, System};
 use testbed::{ClientNamespace, RunTag};
 
 pub use self::capabilities::{
-    ClientPlacement, DelayedLogs, DnsControl, FlowControl, HealthChecks, HostProcesses, LinkTraffic, ResourceMeter,
-    Services, TappedNetwork,
+    ClientPlacement, DelayedLogs, DnsControl, FlowControl, HealthChecks, HostProcesses, LinkTraffic, Orchestrator,
+    ResourceMeter, Services, TappedNetwork,
 };
 
 mod capabilities;
@@ -113,6 +113,11 @@ pub trait LocalNodes: Sync {
         None
     }
 
+    /// See [`Orchestrator`].
+    fn as_orchestrator(&self) -> Option<&dyn Orchestrator> {
+        None
+    }
+
     /// Their services, if they are containers.
     fn as_services(&self) -> Option<&dyn Services> {
         None
@@ -129,6 +134,11 @@ impl dyn LocalNodes + '_ {
     /// The network namespace of the load. Without [`ClientPlacement`] it is assize's own.
     pub fn load_namespace(&self) -> ClientNamespace {
         self.as_client_placement().map(ClientPlacement::load_namespace).unwrap_or_default()
+    }
+
+    /// The addresses that load agents use. Without an [`Orchestrator`] they are the controller's.
+    pub fn agents_site(&self) -> &Site {
+        self.as_orchestrator().map_or(self.site(), Orchestrator::inner_site)
     }
 
     /// The port of this name on a node. Without [`FlowControl`] it is that of the layout.

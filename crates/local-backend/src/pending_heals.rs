@@ -36,6 +36,12 @@ pub struct HealCommand {
 }
 
 impl HealCommand {
+    /// Commands that need no files, and run in the root folder.
+    pub fn new(run: &Path, fault: String, [heal, prove]: [String; 2], timeout: Duration) -> HealCommand {
+        let run = std::path::absolute(run).unwrap_or_default();
+        HealCommand { format: 1, run, fault, folder: "/".into(), heal, prove, timeout_ms: timeout.as_millis() as u64 }
+    }
+
     pub(crate) fn timeout(&self) -> Duration {
         Duration::from_millis(self.timeout_ms)
     }
@@ -62,7 +68,11 @@ pub struct PendingHeal {
 }
 
 impl PendingHeal {
-    pub(crate) fn store(command: HealCommand) -> io::Result<PendingHeal> {
+    /// Stores a heal. Do that before the change that it undoes.
+    ///
+    /// # Errors
+    /// If the user's state folder cannot be written.
+    pub fn store(command: HealCommand) -> io::Result<PendingHeal> {
         let folder = folder()?;
         let write = || {
             DirBuilder::new().mode(0o700).recursive(true).create(&folder)?;

@@ -46,7 +46,7 @@ impl LocalStages<'_> {
     fn team(&mut self) -> Result<Option<&mut AgentTeam>, RunError> {
         let Some(agents) = &mut self.agents else { return Ok(None) };
         if agents.team.is_none() {
-            agents.team = Some(agents.start(self.system, self.deployed.site(), self.epoch)?);
+            agents.team = Some(agents.start(self.system, self.deployed.agents_site(), self.epoch)?);
         }
         Ok(agents.team.as_mut())
     }

@@ -7,11 +7,10 @@
 //! - `rewrite` puts those addresses and copies into a new Compose file, and `launcher` starts it.
 //! - `egress` blocks connections to outside hosts before any container starts.
 //! - `containers` is driven by the local backend's run loop. It injects faults through the Docker
-//!   engine and through the packet rules in `filter`.
+//!   engine and through the packet rules of the crate's `filter`.
 
-use base::NodeId;
 use deployments::compose::{ComposeProject, ComposeSystem};
-use fault::{ClusterView, FaultAction, Injection, Requirement};
+use fault::{Injection, Requirement};
 use runner::{Backend, BackendKind, Journal, RunPlan, Stop, Unsupported, leave_out};
 use sut::{RunError, System, Transport};
 use testbed::DockerProject;
@@ -23,23 +22,18 @@ mod containers;
 mod egress;
 mod engine;
 mod exec;
-mod filter;
 mod fixture;
-mod flows;
 mod launcher;
 mod listener;
 mod localhost;
-mod lookups;
 mod mounts;
 mod networks;
 mod packets;
 mod restarts;
 mod rewrite;
-mod shell;
 mod socket_channel;
 mod taps;
 mod tools;
-mod toxics;
 mod upgrades;
 
 use containers::ComposeNodes;
@@ -62,7 +56,7 @@ pub const BACKEND: BackendKind = {
 };
 
 /// The built-in program that applies faults of flows in a container's network, with its name.
-pub const FLOW_HELPER: (&str, Helper) = ("flows", testbed::flows::serve);
+pub const FLOW_HELPER: (&str, Helper) = (crate::filter::HELPER, testbed::flows::serve);
 
 /// The built-in program that blocks connections to outside hosts.
 pub const EGRESS_HELPER: (&str, Helper) = (egress::HELPER, testbed::egress::serve);
@@ -91,7 +85,7 @@ impl Backend for ComposeBackend {
         let guard = local_backend::claim(journal)?;
         let docker = DockerProject::register(&guard.tag())?;
         let tools = HostTools::new(&docker);
-        let no_filter = std::cell::LazyCell::new(|| filter::unavailable(&tools));
+        let no_filter = std::cell::LazyCell::new(|| tools.filter_obstacle());
         let left_out =
             leave_out(plan, &|injection, plan| unsupported(injection, &plan.system, project, &|| no_filter.clone()))?;
         upgrades::pull_images(&plan.schedule, &docker)?;
@@ -143,14 +137,5 @@ fn unsupported(
     if let Some(obstacle) = upgrades::unsupported(injection, project) {
         return Some(obstacle);
     }
-    if injection.spec.flows().is_some() || injection.spec.kind.name == fault::DNS.name {
-        return no_filter();
-    }
-    let hint = "for `delay`, `flaky` and `bandwidth`, name the link with `from` or `port`";
-    let actions = injection.actions(&ClusterView::new(system.nodes(), Some(NodeId(0))));
-    actions.iter().find_map(|action| match action {
-        FaultAction::Kill(_) | FaultAction::Start(_) | FaultAction::Pause(_) | FaultAction::Resume(_) => None,
-        FaultAction::Link { rule, .. } if rule.delay.is_zero() && rule.jitter.is_zero() => no_filter(),
-        _ => Some(Unsupported::new("packets between all containers can only be dropped", hint)),
-    })
+    crate::filter::unsupported(injection, system.nodes(), no_filter)
 }

@@ -2,9 +2,8 @@
 //!
 //! The controller is the process that the user has started. Its modules are:
 //!
-//! - `connection` starts a copy of assize on each host.
-//! - `plan_files` sends that copy the files that the plan names, and `prepare` has it check the
-//!   host.
+//! - `prepare` starts a copy of assize on each host, and has it check the host. `plan_files` sends
+//!   it the files that the plan names.
 //! - `nodes` is driven by the local backend's run loop. It turns each start of a node and each
 //!   fault into a request, as defined in `protocol`.
 //! - `deployment` runs the probe commands on the hosts.
@@ -13,12 +12,10 @@
 //! disconnects or stops responding.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use runner::{Backend, BackendKind, Event, Journal, RunPlan, Stop, leave_out};
 use sut::RunError;
 
-mod connection;
 mod deployment;
 pub mod host;
 mod launcher;
@@ -31,7 +28,6 @@ mod support;
 mod transfer;
 
 use deployment::RemoteDeployment;
-use nodes::RemoteNodes;
 use settings::SshSettings;
 
 /// The registry entry of `testbed = "ssh"`.
@@ -66,7 +62,8 @@ impl Backend for SshSettings {
 
         let original = Arc::clone(&plan.system.deployment);
         plan.system.deployment = Arc::new(RemoteDeployment(Arc::clone(&nodes)));
-        let outcome = run_until_lost(&nodes, plan, stop, journal);
+        let must_stop = || stop.is_set() || nodes.lost_host().is_some();
+        let outcome = crate::connection::run_until(&*nodes, &must_stop, &Stop::default(), plan, journal);
         plan.system.deployment = original;
         let lost = nodes.lost_host();
         let noted = nodes.stop().into_iter().try_for_each(|failure| journal.note(failure));
@@ -75,24 +72,4 @@ impl Backend for SshSettings {
             _ => outcome.and(noted),
         }
     }
-}
-
-/// Runs the nodes, and stops if a host is lost: the state of its nodes and faults is then unknown.
-fn run_until_lost(
-    nodes: &Arc<RemoteNodes>,
-    plan: &mut RunPlan,
-    user_stop: &Stop,
-    journal: &mut Journal<'_>,
-) -> Result<(), RunError> {
-    let stop = Stop::default();
-    let watched = Arc::downgrade(nodes);
-    let user_stop = user_stop.clone();
-    let run_stop = stop.clone();
-    base::thread::spawn(move || {
-        while !user_stop.is_set() && watched.upgrade().is_some_and(|nodes| nodes.lost_host().is_none()) {
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        run_stop.set();
-    });
-    local_backend::run_nodes(&**nodes, plan, &stop, journal)
 }

@@ -21,6 +21,8 @@ pub const TASKS: &str = "tasks are done";
 pub const REPLICAS: &str = "replicas converge";
 /// Another node took over after each fault that has `failover = true`.
 pub const FAILOVER: &str = "failover happened";
+/// No rollout or eviction has lost a request through a Service.
+pub const PLANNED_CHANGES: &str = "planned changes lose no request";
 /// Work overlapped each fault, or later work looked for what was written before it. Only a run that
 /// fails this check has it.
 pub const TESTED_FAULTS: &str = "faults are tested";
@@ -48,7 +50,7 @@ pub const TESTS: &str = "test commands pass";
 pub(crate) fn is_evidence(name: &str) -> bool {
     [FINISHED, RECOVERY, FINAL_READS, REPLICAS, FAILOVER, STEPS, AGENTS, ASSERTIONS, LOG_PATTERNS, DATA, TESTS]
         .contains(&name)
-        || [STREAMS, PAGES, TESTED_FAULTS, PRELOAD, TASKS, RECORDS].contains(&name)
+        || [STREAMS, PAGES, TESTED_FAULTS, PRELOAD, TASKS, RECORDS, PLANNED_CHANGES].contains(&name)
 }
 
 /// The failed check [`STREAMS`], if a stream was dropped. `setting` is how a user allows that.

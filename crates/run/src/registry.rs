@@ -21,6 +21,7 @@ const OTHER_SYSTEMS: &[SystemKind] = &[
     deployments::command::ENDPOINTS,
     drivers::stdio::LIBRARY,
     deployments::compose::SYSTEM,
+    deployments::kubernetes::SYSTEM,
     drivers::files::SYSTEM,
 ];
 
@@ -66,6 +67,7 @@ static BACKENDS: &[BackendKind] = &[
     virtual_backend::WALL_CLOCK,
     remote_backend::compose::BACKEND,
     remote_backend::ssh::BACKEND,
+    remote_backend::kubernetes::BACKEND,
 ];
 
 /// The sections of tools.

@@ -87,6 +87,7 @@ pub use run_folder::event::{Event, Tick};
 pub use run_folder::folder::Folder;
 pub use run_folder::move_record::{MoveRecord, MoveStop};
 pub use run_folder::output_line::OutputLine;
+pub use run_folder::planned_change::{PlannedChangeRecord, StartedPod, StoppedPod};
 pub use run_folder::scrapes::ScrapedValue;
 pub use run_folder::{calls, folder, prune, record, secrets};
 pub use running::execute::{RunRequest, execute, execute_on};

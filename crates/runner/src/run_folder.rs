@@ -5,6 +5,7 @@
 //! - [`fault_facts`], [`error_response`]: the data behind the words about faults and errors.
 //! - [`output_line`], [`assertion_files`], [`node_text`]: what the nodes write.
 //! - [`calls`]: what the nodes and the clients have requested of each other.
+//! - [`planned_change`]: what pods did during a rollout or an eviction.
 //! - [`scrapes`]: what the nodes' own metrics have shown.
 //! - [`test_runs`], [`test_cases`]: what the test commands did.
 //! - [`secrets`]: what must stay out of it.
@@ -21,6 +22,7 @@ pub(crate) mod move_record;
 pub(crate) mod node_text;
 pub(crate) mod origin;
 pub(crate) mod output_line;
+pub(crate) mod planned_change;
 mod privacy;
 pub mod prune;
 pub mod record;

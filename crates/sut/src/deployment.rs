@@ -135,6 +135,11 @@ pub trait Deployment: Send + Sync {
     fn containers(&self) -> Option<&dyn Any> {
         None
     }
+
+    /// The same for the pods of a Kubernetes cluster.
+    fn pods(&self) -> Option<&dyn Any> {
+        None
+    }
 }
 
 /// The capability of a [`Deployment`] whose nodes need more than a start command and a signal.

@@ -108,6 +108,9 @@ impl System {
         if self.deployment.containers().is_some() {
             return Transport::Containers;
         }
+        if self.deployment.pods().is_some() {
+            return Transport::Pods;
+        }
         if self.driver.stdio_protocol().is_some() { Transport::Stdio } else { Transport::Sockets }
     }
 
@@ -209,6 +212,8 @@ pub enum Transport {
     Stdio,
     /// Over the networks of a container engine.
     Containers,
+    /// Over the network of a Kubernetes cluster.
+    Pods,
 }
 
 /// Reads a system from the sections `[system]` and `[client]`, and reports errors to them.

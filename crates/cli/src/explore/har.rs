@@ -35,7 +35,7 @@ pub fn plan(target: &str, files: &[String], earlier: Option<&Path>) -> CliResult
     let mut set = Vec::from(["workload.kind", "client.kind"].map(|key| (key.to_string(), string("api"))));
     set.push(("api.har".into(), list(&recordings)));
     set.extend(learnt.iter().map(|file| ("api.file".into(), string(file))));
-    let is_draft = openapi::is_compose_file(target);
+    let is_draft = crate::test_command::is_compose_file(target);
     let (name, text) = if is_draft { (target.into(), openapi::for_compose(target)?) } else { system_of_plan(target)? };
     let source = PlanSource { name: &name, text: &text, set: &set, seed: None };
     // The search reports what is wrong with the plan.

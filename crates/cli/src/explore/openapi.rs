@@ -9,6 +9,7 @@ use run::RunError;
 
 use crate::arguments::Setting;
 use crate::exit::{CliResult, usage};
+use crate::test_command::is_compose_file;
 
 /// What a draft has beside its system.
 const DRAFTED_SECTIONS: [&str; 6] = ["client", "workload", "objectives", "load", "faults", "phases"];
@@ -23,10 +24,6 @@ pub struct SearchPlan {
 
 pub fn is_url(target: &str) -> bool {
     target.starts_with("http://") || target.starts_with("https://")
-}
-
-pub fn is_compose_file(target: &str) -> bool {
-    target.ends_with(".yaml") || target.ends_with(".yml")
 }
 
 pub fn plan(target: &str, description: &str) -> CliResult<SearchPlan> {

@@ -59,9 +59,15 @@ fn every_fault_means_the_same_on_every_testbed() {
 
 #[test]
 fn every_kind_has_a_row_and_every_testbed_a_column() {
-    let kinds = fault::FAULTS.iter().map(|kind| kind.name).chain(["command"]);
+    // Kubernetes decides itself when a node comes back, so it has tests of its own, and so have its faults.
+    let of_kubernetes = [&fault::DELETE_POD, &fault::EVICT, &fault::ROLLOUT, &fault::SCALE].map(|kind| kind.name);
+    let kinds =
+        fault::FAULTS.iter().map(|kind| kind.name).filter(|name| !of_kubernetes.contains(name)).chain(["command"]);
     assert_eq!(BTreeSet::from_iter(ROWS.iter().map(|row| row.kind)), kinds.collect());
-    let testbeds = run::REGISTRY.listed_backends().map(|it| it.name.to_string()).filter(|name| name != "auto");
+    let testbeds = run::REGISTRY
+        .listed_backends()
+        .map(|it| it.name.to_string())
+        .filter(|name| name != "auto" && name != "kubernetes");
     assert_eq!(BTreeSet::from(TESTBEDS.map(Testbed::name)), testbeds.collect());
 }
 

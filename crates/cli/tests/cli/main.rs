@@ -65,6 +65,7 @@ mod io_errors;
 mod jobs_and_files;
 mod kafka;
 mod killed;
+mod kubernetes;
 mod libraries;
 mod limits;
 mod load;

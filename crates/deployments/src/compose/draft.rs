@@ -86,6 +86,30 @@ pub fn draft_from_config(config: &str) -> Result<String, String> {
     Ok(draft("plan", project, Path::new("/")))
 }
 
+/// What a draft takes services for, to a caller that writes the plan itself.
+pub(crate) struct ServiceGuess {
+    /// Where the load goes.
+    pub endpoint: Option<ServiceEndpoint>,
+    /// Whether that is the front door of an application, and not a member of a cluster.
+    pub is_application: bool,
+    /// The services that faults hit, the most important first.
+    pub services: Vec<String>,
+    /// The probes, `[client]`, `[workload]` and `[objectives]`.
+    pub client: String,
+}
+
+/// Guesses about services in the format of `docker compose config`. An endpoint that is `stateless`
+/// and no known store is taken for an application.
+pub(crate) fn guess_services(config: &serde_json::Value, stateless: &[&str]) -> Result<ServiceGuess, String> {
+    let project = ComposeProject::from_config(ComposeSource::default(), config)?;
+    let mut shape = DraftedNodes::new(&project).shape;
+    let endpoint = shape.endpoints.first().cloned();
+    let is_store = shape.product.is_some_and(|product| product.is_store());
+    shape.is_application |= !is_store && endpoint.as_ref().is_some_and(|it| stateless.contains(&it.service.as_str()));
+    let client = client(&project, &shape);
+    Ok(ServiceGuess { endpoint, is_application: shape.is_application, services: shape.services, client })
+}
+
 pub(crate) fn draft(name: &str, project: ComposeProject, folder: &Path) -> String {
     let files: Vec<String> =
         project.source.files.iter().map(|file| relative(file, folder).display().to_string()).collect();
@@ -185,7 +209,7 @@ fn killed_dependencies<'a>(nodes: &'a DraftedNodes<'_>) -> Vec<&'a String> {
 }
 
 /// The path of a file from a folder, unless they have only the root in common.
-fn relative(file: &Path, folder: &Path) -> PathBuf {
+pub(crate) fn relative(file: &Path, folder: &Path) -> PathBuf {
     let from = |(depth, ancestor): (usize, &Path)| {
         let rest = file.strip_prefix(ancestor).ok().filter(|_| ancestor.parent().is_some())?;
         Some(PathBuf::from("../".repeat(depth)).join(rest))

@@ -80,6 +80,8 @@ pub(crate) enum DefaultIf {
     Containers,
     /// The same if no test command runs in one. It may have been given a node's address.
     ContainersWithoutTests,
+    /// The nodes are pods of Kubernetes.
+    Pods,
 }
 
 /// Without this, a kind has no effect and leaves the failure model.
@@ -89,6 +91,7 @@ pub(crate) enum Needs {
     SeveralNodes,
     VirtualTime,
     Actions,
+    Pods,
 }
 
 /// What a kind of fault is put on.

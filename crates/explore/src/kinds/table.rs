@@ -3,7 +3,9 @@
 
 use std::ops::RangeInclusive;
 
-use super::DefaultIf::{Always, Application, Containers, ContainersWithoutTests, Scheduled, Services, VirtualTime};
+use super::DefaultIf::{
+    Always, Application, Containers, ContainersWithoutTests, Pods, Scheduled, Services, VirtualTime,
+};
 use super::{Crash, Kind, KindProfile, LONG, Lengths, MEDIUM, Needs, Overlap, SHORT, SweepProfile, Targets, options};
 
 /// The order decides which kind a seed draws at a failpoint.
@@ -35,6 +37,10 @@ pub(crate) const KINDS: &[Kind] = &[
     &LIE,
     &HOLD,
     &ACTION,
+    &DELETE_POD,
+    &EVICT,
+    &ROLLOUT,
+    &SCALE,
 ];
 
 // The lengths in a sweep, in milliseconds.
@@ -385,3 +391,19 @@ pub(crate) const ACTION: KindProfile = KindProfile {
     failpoint_weight: None,
     milder: None,
 };
+const DELETE_POD: KindProfile = KindProfile {
+    fault: &fault::DELETE_POD,
+    default_if: &[Pods],
+    // No earlier search had pods, so it changes no stored failure model.
+    since: 0,
+    needs: Needs::Pods,
+    crash: None,
+    weight: 2,
+    lengths: Lengths::Always(MEDIUM),
+    failpoint_weight: None,
+    ..KILL
+};
+const EVICT: KindProfile = KindProfile { fault: &fault::EVICT, overlap: Overlap::Nothing, weight: 1, ..DELETE_POD };
+const ROLLOUT: KindProfile =
+    KindProfile { fault: &fault::ROLLOUT, causes_failover: false, lengths: Lengths::Always(LONG), ..EVICT };
+const SCALE: KindProfile = KindProfile { fault: &fault::SCALE, restarts: false, ..ROLLOUT };

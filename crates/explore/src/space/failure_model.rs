@@ -95,17 +95,22 @@ fn why_unusable(name: &str, plan: &RunPlan) -> &'static str {
     match kind.needs {
         Needs::SeveralNodes if !has_effect(kind, plan) => "it needs several nodes",
         Needs::Actions if !has_effect(kind, plan) => "the system has no actions",
+        Needs::Pods if !has_effect(kind, plan) => "it needs Kubernetes",
         _ if !has_effect(kind, plan) || lacks_disk_control(kind, plan) => "it needs virtual time",
         _ => "it destroys data, and this system needs every disk",
     }
 }
 
 fn is_default(kind: Kind, plan: &RunPlan, scheduled: &[String]) -> bool {
+    if has_pods(plan) && !is_possible_on_pods(kind, plan) {
+        return false;
+    }
     let is_built_in = !plan.settings.has(&format!("faults.commands.{kind}"));
     kind.default_if.iter().any(|reason| match reason {
         DefaultIf::Always => true,
         DefaultIf::Scheduled => is_built_in && scheduled.iter().any(|name| name == kind.name()),
         DefaultIf::VirtualTime => is_traced(plan),
+        DefaultIf::Pods => has_pods(plan),
         DefaultIf::Application => !plan.system.info().spared_nodes.is_empty(),
         DefaultIf::Services | DefaultIf::Containers | DefaultIf::ContainersWithoutTests => false,
     })
@@ -118,7 +123,11 @@ fn is_default_between_services(kind: Kind, plan: &RunPlan, roles: &BTreeMap<Stri
         DefaultIf::Services => has_several_roles,
         DefaultIf::Containers => has_several_containers,
         DefaultIf::ContainersWithoutTests => has_several_containers && plan.test_services().is_empty(),
-        DefaultIf::Always | DefaultIf::Scheduled | DefaultIf::VirtualTime | DefaultIf::Application => false,
+        DefaultIf::Always
+        | DefaultIf::Scheduled
+        | DefaultIf::VirtualTime
+        | DefaultIf::Application
+        | DefaultIf::Pods => false,
     })
 }
 
@@ -128,7 +137,18 @@ fn has_effect(kind: Kind, plan: &RunPlan) -> bool {
         Needs::SeveralNodes => plan.system.nodes() > 1,
         Needs::VirtualTime => is_traced(plan),
         Needs::Actions => !plan.system.actions().is_empty(),
+        Needs::Pods => has_pods(plan),
     }
+}
+
+/// A rollout takes the place of a rolling restart. Processes and links are in reach only with an agent.
+fn is_possible_on_pods(kind: Kind, plan: &RunPlan) -> bool {
+    let has_agent = plan.settings.document().root().section("kubernetes").get("agent") == Some(true);
+    matches!(kind.needs, Needs::Pods | Needs::Actions) || (has_agent && *kind != kinds::ROLLING_RESTART)
+}
+
+fn has_pods(plan: &RunPlan) -> bool {
+    plan.system.transport() == sut::Transport::Pods
 }
 
 /// Processes in real time have the machine's own disk.

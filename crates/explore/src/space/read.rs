@@ -33,8 +33,9 @@ impl BasePlan {
     }
 
     /// Reads the plan. Unless `real_time`, it runs in virtual time whatever testbed it names. The API of
-    /// a running server is always tested in real time.
+    /// a running server is always tested in real time, and so are pods.
     pub(crate) fn read(source: &PlanSource<'_>, real_time: bool) -> Result<BasePlan, RunError> {
+        let real_time = real_time || is_for_kubernetes(source);
         let mut set = source.set.to_vec();
         if !real_time {
             set.push(("testbed".into(), virtual_backend::NAME.into()));
@@ -134,6 +135,15 @@ fn read_without_schedule(source: &PlanSource<'_>) -> Result<(RunPlan, EffectiveP
     };
     let plan = REGISTRY.read_plan_with(source, &without_schedule, &[])?;
     Ok((plan, written.into_inner()))
+}
+
+fn is_for_kubernetes(source: &PlanSource<'_>) -> bool {
+    let kind = |document: Document| document.root().section("system").get::<String>("kind");
+    let kind = REGISTRY.parse_document(source.name, source.text).ok().and_then(kind);
+    REGISTRY
+        .systems
+        .iter()
+        .any(|system| system.transport == sut::Transport::Pods && kind.as_deref() == Some(system.name))
 }
 
 fn common_settings(plan: &RunPlan) -> Vec<(String, String)> {

@@ -21,6 +21,7 @@ pub(crate) mod new_address;
 pub(crate) mod operator_action;
 pub(crate) mod partition;
 pub(crate) mod pause;
+pub(crate) mod pods;
 pub(crate) mod power_cut;
 pub(crate) mod reorder;
 pub(crate) mod reset;

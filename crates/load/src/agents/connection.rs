@@ -1,13 +1,15 @@
-//! Starts an agent's process, through ssh or as a child of the controller.
+//! Starts an agent's process: through ssh, as a child of the controller, or where a backend wants it.
 
 use std::io::{self, BufRead as _, BufReader};
+use std::net::Shutdown;
+use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::remote::{Channel, SshHost, Worker};
 
-use crate::agents::settings::{AgentSettings, AgentSpec};
+use crate::agents::settings::{AgentLauncher, AgentSettings, AgentSpec};
 
 /// How long an agent gets to exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -16,9 +18,13 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) enum AgentConnection {
     Remote(Worker),
     Local(Channel, ChildGuard),
+    Launched(Channel, #[expect(dead_code, reason = "it is only dropped")] StreamGuard),
 }
 
 pub(crate) struct ChildGuard(Child);
+
+/// Ends the stream when it is dropped, although the channel's reader still has it open.
+pub(crate) struct StreamGuard(UnixStream);
 
 impl AgentConnection {
     /// Runs `assize agent KIND MAX_SILENCE_MS`.
@@ -27,6 +33,11 @@ impl AgentConnection {
         if spec.is_local() {
             return start_child(&arguments, settings.max_silence)
                 .map_err(|error| format!("cannot start a local agent: {error}"));
+        }
+        if let Some(AgentLauncher(launch)) = &settings.launcher {
+            return launch(&spec.host, &arguments)
+                .and_then(|stream| open_stream(stream, settings.max_silence))
+                .map_err(|error| format!("cannot start an agent in `{}`: {error}", spec.host));
         }
         let mut host = SshHost::new(&spec.host)?;
         host.options = settings.ssh_options.clone();
@@ -37,7 +48,7 @@ impl AgentConnection {
     pub(crate) fn channel(&self) -> &Channel {
         match self {
             AgentConnection::Remote(worker) => &worker.channel,
-            AgentConnection::Local(channel, _) => channel,
+            AgentConnection::Local(channel, _) | AgentConnection::Launched(channel, _) => channel,
         }
     }
 
@@ -51,6 +62,7 @@ impl AgentConnection {
     pub(crate) fn close(self) {
         match self {
             AgentConnection::Remote(worker) => _ = worker.finish(EXIT_TIMEOUT),
+            AgentConnection::Launched(..) => {}
             AgentConnection::Local(channel, mut child) => {
                 drop(channel);
                 let began = Instant::now();
@@ -74,6 +86,18 @@ fn start_child(arguments: &[&str], max_silence: Duration) -> io::Result<AgentCon
     // A worker prints one line before its first frame.
     output.read_line(&mut String::new())?;
     Ok(AgentConnection::Local(Channel::new(output, input, max_silence), child))
+}
+
+fn open_stream(stream: UnixStream, max_silence: Duration) -> io::Result<AgentConnection> {
+    let mut output = BufReader::new(stream.try_clone()?);
+    output.read_line(&mut String::new())?;
+    Ok(AgentConnection::Launched(Channel::new(output, stream.try_clone()?, max_silence), StreamGuard(stream)))
+}
+
+impl Drop for StreamGuard {
+    fn drop(&mut self) {
+        let _ = self.0.shutdown(Shutdown::Both);
+    }
 }
 
 impl Drop for ChildGuard {

@@ -1,6 +1,9 @@
 //! Reads where the agents run: `load.agents` of a plan, or `--agents`.
 
 use std::collections::BTreeMap;
+use std::io;
+use std::os::unix::net::UnixStream;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::remote::SshHost;
@@ -15,7 +18,7 @@ const DEFAULT_MAX_DRIFT: f64 = 0.001;
 const DEFAULT_MAX_SILENCE: Duration = Duration::from_secs(10);
 
 /// The agents of a load, and how they are reached.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct AgentSettings {
     /// Invariant: at least one.
     pub agents: Vec<AgentSpec>,
@@ -27,6 +30,21 @@ pub struct AgentSettings {
     pub max_silence: Duration,
     /// The largest relative difference between the rates of two clocks.
     pub max_drift: f64,
+    /// Set by a backend that has hosts of its own for the agents.
+    pub launcher: Option<AgentLauncher>,
+}
+
+/// Starts agents in place of `ssh`.
+#[derive(Clone)]
+pub struct AgentLauncher(pub Arc<LaunchAgent>);
+
+/// Runs assize with these arguments on the host of this name, and returns its standard input and output.
+type LaunchAgent = dyn Fn(&str, &[&str]) -> io::Result<UnixStream> + Send + Sync;
+
+impl std::fmt::Debug for AgentLauncher {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("AgentLauncher")
+    }
 }
 
 /// One agent.
@@ -53,6 +71,7 @@ impl AgentSettings {
             folder: None,
             max_silence: DEFAULT_MAX_SILENCE,
             max_drift: DEFAULT_MAX_DRIFT,
+            launcher: None,
         })
     }
 

@@ -1,11 +1,11 @@
-//! Copies this program to a host and starts it there, over one ssh connection.
+//! Copies this program to a host and starts it there, over one connection of `ssh` or `kubectl exec`.
 //!
 //! The copy runs in a new temporary folder. The shell that started it removes the folder when the
 //! copy ends, however it ends.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::process::{Child, ChildStdin, ChildStdout, Stdio};
+use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::mpsc;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
@@ -38,7 +38,7 @@ const MAX_STDERR_BYTES: usize = 4096;
 pub struct Worker {
     /// The messages to and from it.
     pub channel: Channel,
-    ssh: SshProcess,
+    process: ConnectionProcess,
 }
 
 impl Worker {
@@ -47,20 +47,43 @@ impl Worker {
     /// # Errors
     /// A message that names the host and the cause.
     pub fn start(host: &SshHost, arguments: &[&str], max_silence: Duration) -> Result<Worker, String> {
+        let mut host = host.clone();
+        // Otherwise ssh would outlive a killed controller for hours if the network is down too.
+        host.options.extend(["-o".into(), format!("ServerAliveInterval={}", max_silence.as_secs().clamp(5, 3600))]);
+        let folder = host.folder.as_deref().unwrap_or_default();
+        Worker::start_with(
+            &|script, words| host.script(script, words),
+            &host.to_string(),
+            folder,
+            arguments,
+            max_silence,
+        )
+    }
+
+    /// The same on any host. `shell` gives the command that runs a script there, with its arguments.
+    /// The copy goes below `folder`, or below the host's temporary folder if that is empty.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start).
+    pub fn start_with(
+        shell: &dyn Fn(&str, &[&str]) -> Command,
+        host: &str,
+        folder: &str,
+        arguments: &[&str],
+        max_silence: Duration,
+    ) -> Result<Worker, String> {
         let failed = |error: io::Error| format!("cannot copy assize to `{host}`: {error}");
         let program = File::open("/proc/self/exe").map_err(failed)?;
         let size = program.metadata().map_err(failed)?.len().to_string();
-        let (mut host, folder) = (host.clone(), host.folder.as_deref().unwrap_or_default());
-        // Otherwise ssh would outlive a killed controller for hours if the network is down too.
-        host.options.extend(["-o".into(), format!("ServerAliveInterval={}", max_silence.as_secs().clamp(5, 3600))]);
-        let (mut ssh, input, output) = SshProcess::spawn(&host, &[&[folder, size.as_str()], arguments].concat())?;
+        let command = shell(BOOTSTRAP, &[&[folder, size.as_str()], arguments].concat());
+        let (mut process, input, output) = ConnectionProcess::spawn(command)?;
         let (done, result) = mpsc::channel();
         thread::spawn(move || done.send(upload(program, input, output)));
         match result.recv_timeout(START_TIMEOUT).unwrap_or_else(|_| Err(format!("no answer in {START_TIMEOUT:?}"))) {
-            Ok((output, input)) => Ok(Worker { channel: Channel::new(output, input, max_silence), ssh }),
+            Ok((output, input)) => Ok(Worker { channel: Channel::new(output, input, max_silence), process }),
             Err(why) => {
-                ssh.wait(Duration::from_secs(3));
-                let printed = ssh.stderr();
+                process.wait(Duration::from_secs(3));
+                let printed = process.stderr();
                 let why = if printed.is_empty() || why.starts_with("it is ") { why } else { printed };
                 let hint = HINTS.iter().find(|(words, _)| why.contains(words)).map(|(_, hint)| format!("; {hint}"));
                 Err(format!(
@@ -74,15 +97,15 @@ impl Worker {
 
     /// The last bytes of the stderr of ssh and the worker.
     pub fn stderr(&self) -> String {
-        self.ssh.stderr()
+        self.process.stderr()
     }
 
     /// Closes the connection, and waits until the worker has ended and its folder is removed.
     /// Returns whether that happened in time.
     pub fn finish(self, timeout: Duration) -> bool {
-        let Worker { channel, mut ssh } = self;
+        let Worker { channel, mut process } = self;
         drop(channel);
-        ssh.wait(timeout)
+        process.wait(timeout)
     }
 }
 
@@ -110,26 +133,28 @@ fn read_line_with(output: &mut impl BufRead, prefix: &str) -> Result<String, Str
     found.ok_or_else(|| "the connection closed".to_string())
 }
 
-/// The local `ssh`. It is killed when dropped.
-struct SshProcess {
+/// The local `ssh` or `kubectl`. It is killed when dropped.
+struct ConnectionProcess {
     child: Child,
     stderr: Arc<Mutex<Vec<u8>>>,
     stderr_reader: thread::JoinHandle<()>,
 }
 
-impl SshProcess {
-    fn spawn(host: &SshHost, arguments: &[&str]) -> Result<(SshProcess, ChildStdin, ChildStdout), String> {
-        let mut command = host.script(BOOTSTRAP, arguments);
+impl ConnectionProcess {
+    fn spawn(mut command: Command) -> Result<(ConnectionProcess, ChildStdin, ChildStdout), String> {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         // Ctrl-C must reach only assize, which still needs the connection to clean up.
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
-        let mut child = command.spawn().map_err(|error| format!("cannot run `ssh` ({error}); install OpenSSH"))?;
+        let program = command.get_program().display().to_string();
+        let package = if program == "ssh" { "OpenSSH" } else { &program };
+        let mut child =
+            command.spawn().map_err(|error| format!("cannot run `{program}` ({error}); install {package}"))?;
         let streams = (child.stdin.take(), child.stdout.take(), child.stderr.take());
         let (Some(input), Some(output), Some(errors)) = streams else { unreachable!("all three are piped") };
         let stderr = Arc::new(Mutex::new(Vec::new()));
         let tail = Arc::clone(&stderr);
         let stderr_reader = thread::spawn(move || keep_tail(errors, &tail));
-        Ok((SshProcess { child, stderr, stderr_reader }, input, output))
+        Ok((ConnectionProcess { child, stderr, stderr_reader }, input, output))
     }
 
     fn wait(&mut self, timeout: Duration) -> bool {
@@ -153,7 +178,7 @@ impl SshProcess {
     }
 }
 
-impl Drop for SshProcess {
+impl Drop for ConnectionProcess {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();

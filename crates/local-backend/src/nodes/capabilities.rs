@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 use base::NodeId;
 use fault::{CallFilter, DnsAnswer, Flow};
 use runner::startup::NotReady;
-use runner::{HostCommand, PacketTraffic, Traffic};
+use runner::{FaultEvidence, HostCommand, PacketTraffic, ResolvedFault, Traffic};
+use sut::Site;
 use testbed::{ClientNamespace, Footprint, PacketTap};
 
 /// Nodes whose clients have network namespaces of their own.
@@ -146,6 +147,18 @@ pub trait HealthChecks {
     /// # Errors
     /// Why the node does not meet it.
     fn health(&self, node: NodeId) -> Result<(), NotReady>;
+}
+
+/// Nodes in a cluster that has its own network, and that restarts and replaces them by itself.
+pub trait Orchestrator {
+    /// The nodes' addresses inside the cluster.
+    fn inner_site(&self) -> &Site;
+
+    /// Is told of every fault when it begins, and starts those that the cluster carries out.
+    fn begin_fault(&self, fault: &ResolvedFault);
+
+    /// Ends a fault. `None` until the cluster has done its part of the heal.
+    fn end_fault(&self, fault: &ResolvedFault) -> Option<Vec<FaultEvidence>>;
 }
 
 /// Nodes in which the plan's commands can run.

@@ -29,14 +29,14 @@ use testbed::{Footprint, Guard, ProcessTreeMeter, RunTag};
 
 use crate::compose::egress::EgressFilter;
 use crate::compose::engine::{self, ContainerState};
-use crate::compose::filter::NodeFilter;
 use crate::compose::launcher::ComposeLauncher;
 use crate::compose::localhost::LocalhostPorts;
 use crate::compose::networks::ProjectNetworks;
 use crate::compose::packets::PacketMeter;
 use crate::compose::restarts::RestartLog;
-use crate::compose::tools::HostTools;
+use crate::compose::tools::{ContainerNetwork, HostTools};
 use crate::compose::upgrades::ReplacedLog;
+use crate::filter::NodeFilter;
 
 /// The services of a run.
 pub(crate) struct ComposeNodes<'a> {
@@ -126,8 +126,7 @@ impl<'a> ComposeNodes<'a> {
         let has_dns_faults = plan.schedule.faults.iter().any(|it| it.spec.kind.name == fault::DNS.name);
         let has_link_faults =
             plan.schedule.faults.iter().any(|it| it.spec.kind.needs.contains(&Requirement::LinkRules));
-        let resets_on_heal = |it: &Injection| it.link_faults(services.len()).messages.reset_on_heal;
-        let needs_helper = plan.schedule.faults.iter().any(|it| it.spec.flows().is_some() || resets_on_heal(it));
+        let needs_helper = plan.schedule.faults.iter().any(|it| crate::filter::needs_helper(it, services.len()));
         let gateways = networks.gateways.iter().map(|address| IpAddr::V4(*address)).collect();
         notes.extend(crate::compose::rewrite::external_notes(project));
         notes.extend(crate::compose::restarts::note(system, project));
@@ -141,7 +140,7 @@ impl<'a> ComposeNodes<'a> {
             compose_file,
             services,
             has_link_faults: has_link_faults || has_dns_faults,
-            needs_helper: needs_helper || has_dns_faults,
+            needs_helper,
             has_requested_links: AtomicBool::new(false),
             no_filter: OnceLock::new(),
             gateways,
@@ -307,8 +306,8 @@ impl<'a> ComposeNodes<'a> {
                 node.packets.sample(pid);
             }
             if (self.has_link_faults || is_requested) && node.states[0].is_up() {
-                failures
-                    .extend(node.filter.enter(self.tools, &node.states[0], self.needs_helper || is_requested).err());
+                let network = ContainerNetwork(self.tools, &node.states[0]);
+                failures.extend(node.filter.enter(&network, self.needs_helper || is_requested).err());
             }
         }
         // An IPv6 address is not fixed, so the rules of the peers may need the new one.
@@ -323,14 +322,15 @@ impl<'a> ComposeNodes<'a> {
 
     /// Prepares all nodes for any network fault, or returns why that fails.
     fn enter_networks(&self) -> Option<Unsupported> {
-        if let Some(unsupported) = crate::compose::filter::unavailable(self.tools) {
+        if let Some(unsupported) = self.tools.filter_obstacle() {
             return Some(unsupported);
         }
         let mut failures = self.follow_restarts();
         self.has_requested_links.store(true, Ordering::Relaxed);
         let mut tracked = self.refresh();
         let running = tracked.iter_mut().filter(|node| node.states[0].is_up());
-        let entered = in_parallel(running, |node| node.filter.enter(self.tools, &node.states[0], true));
+        let entered =
+            in_parallel(running, |node| node.filter.enter(&ContainerNetwork(self.tools, &node.states[0]), true));
         failures.extend(entered.into_iter().filter_map(Result::err));
         let reason = format!("packets cannot be filtered: {}", failures.pop()?);
         Some(Unsupported::new(&reason, "run it in virtual time: `--set testbed=virtual`"))
@@ -341,7 +341,9 @@ impl<'a> ComposeNodes<'a> {
         if !self.system.keeps_restart_policy {
             return Vec::new();
         }
-        let is_outdated = |(_, node): &(NodeId, &TrackedNode)| node.filter.is_outdated(&node.states[0]);
+        let is_outdated = |(_, node): &(NodeId, &TrackedNode)| {
+            node.states[0].is_up() && node.filter.is_outdated(&node.states[0].pid.to_string())
+        };
         let restarted = Vec::from_iter((0..).map(NodeId).zip(&*self.refresh()).filter(is_outdated).map(|(id, _)| id));
         self.after_start(&restarted)
     }
@@ -519,9 +521,8 @@ impl LocalNodes for ComposeNodes<'_> {
 
 impl LinkTraffic for ComposeNodes<'_> {
     fn traffic(&self) -> Traffic {
-        let dropped = in_parallel((0..).map(NodeId).zip(lock(&self.tracked).iter_mut()), |(to, node)| {
-            node.filter.dropped().into_iter().map(move |(from, count)| ((from, to), count))
-        });
+        let dropped =
+            in_parallel((0..).map(NodeId).zip(lock(&self.tracked).iter_mut()), |(id, node)| node.filter.dropped(id));
         dropped.into_iter().flatten().collect()
     }
 }

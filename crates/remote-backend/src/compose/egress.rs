@@ -13,8 +13,8 @@ use testbed::egress::{BlockedAttempt, EgressSettings};
 use testbed::{DockerProject, EngineNetwork};
 
 use crate::compose::networks::ProjectNetworks;
-use crate::compose::shell::NetworkShell;
 use crate::compose::tools::HostTools;
+use crate::filter::shell::NetworkShell;
 
 pub(crate) const HELPER: &str = "egress";
 /// The address in `extra_hosts` that stands for the engine's machine.

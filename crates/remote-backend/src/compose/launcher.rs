@@ -21,7 +21,7 @@ use sut::{Deployment as _, ReadinessProbe, RunError};
 use crate::compose::containers::ComposeNodes;
 use crate::compose::engine::{self, ContainerState};
 use crate::compose::fixture::FixtureRunner;
-use crate::compose::shell::NetworkShell;
+use crate::filter::shell::NetworkShell;
 
 /// Each poll of the containers spawns one `docker` process.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

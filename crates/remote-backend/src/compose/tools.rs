@@ -7,14 +7,17 @@
 use std::collections::BTreeSet;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::OnceLock;
 
+use runner::Unsupported;
 use sut::find_program;
 use testbed::{DockerProject, EngineNetwork, Error, command_output, is_root};
 
 use crate::compose::engine::ContainerState;
-use crate::compose::shell::NetworkShell;
+use crate::filter::lookups::NameServer;
+use crate::filter::shell::NetworkShell;
+use crate::filter::{self, NodeNetwork};
 
 /// The registry uses `rm` to delete what containers have written.
 const PROGRAMS: [&str; 4] = ["sh", "nft", "cp", "rm"];
@@ -37,13 +40,23 @@ impl<'a> HostTools<'a> {
     }
 
     /// Starts the helper of flows in the network namespace of a container, and waits until it listens.
-    pub fn flow_helper(&self, container: &ContainerState) -> Result<NetworkShell, Error> {
-        let mut command = self.helper(crate::compose::FLOW_HELPER.0, container, "--cap-add=NET_RAW")?;
+    fn flow_helper(&self, container: &ContainerState) -> Result<NetworkShell, Error> {
+        let mut command = self.helper(filter::HELPER, container, "--cap-add=NET_RAW")?;
         let mut helper = spawn(&mut command)?;
         // The command holds the write end of the pipe open.
         drop(command);
         helper.expect("ready").map_err(Error::State)?;
         Ok(helper)
+    }
+
+    /// Why packet filtering is unsupported; `None` if a test rule works in an empty network namespace.
+    pub fn filter_obstacle(&self) -> Option<Unsupported> {
+        filter::missing_nft().or_else(|| {
+            let shell = self.network_shell(None).map_err(|error| error.to_string());
+            let error = shell.and_then(|mut shell| filter::try_rule(&mut shell)).err()?;
+            let hint = "use a kernel with nf_tables, and an engine that grants CAP_NET_ADMIN";
+            Some(Unsupported::new(&format!("packets cannot be filtered here: {error}"), hint))
+        })
     }
 
     /// Starts a built-in program in the network namespace of the engine.
@@ -115,11 +128,9 @@ impl<'a> HostTools<'a> {
 
     fn import(&self) -> Result<(), Error> {
         let programs: Vec<PathBuf> = PROGRAMS.into_iter().filter_map(find_program).collect();
-        // `ldd` fails for a static program, which needs no library.
-        let listed = Command::new("ldd").args(&programs).args(std::env::current_exe()).stdin(Stdio::null()).output();
-        let listed = listed.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default();
-        let libraries = listed.split_whitespace().filter(|word| word.starts_with('/') && !word.ends_with(':'));
-        let files: BTreeSet<PathBuf> = libraries.map(PathBuf::from).chain(programs.iter().cloned()).collect();
+        let libraries =
+            crate::libraries::of_programs(&[&programs[..], &Vec::from_iter(std::env::current_exe())].concat());
+        let files: BTreeSet<PathBuf> = libraries.into_iter().chain(programs).collect();
         let archive = self.docker.folder().join("tools.tar");
         command_output(Command::new("tar").arg("-chf").arg(&archive).args(&files))?;
         let folders = files.iter().filter_map(|file| file.parent()?.to_str()).collect::<BTreeSet<_>>();
@@ -127,6 +138,27 @@ impl<'a> HostTools<'a> {
         let mut import =
             self.docker.command(["import", &format!("--change=ENV PATH={folders} LD_LIBRARY_PATH={folders}")]);
         command_output(import.arg(&archive).arg(self.docker.tools_image())).map(drop)
+    }
+}
+
+/// The network namespace of a container's current start.
+pub(crate) struct ContainerNetwork<'a>(pub &'a HostTools<'a>, pub &'a ContainerState);
+
+impl NodeNetwork for ContainerNetwork<'_> {
+    fn id(&self) -> String {
+        self.1.pid.to_string()
+    }
+
+    fn shell(&self) -> Result<NetworkShell, String> {
+        self.0.network_shell(Some(self.1)).map_err(|error| error.to_string())
+    }
+
+    fn helper(&self) -> Result<NetworkShell, String> {
+        self.0.flow_helper(self.1).map_err(|error| error.to_string())
+    }
+
+    fn name_server(&self) -> NameServer {
+        NameServer::Docker
     }
 }
 

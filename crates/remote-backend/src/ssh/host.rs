@@ -15,7 +15,8 @@ use serde::Serialize;
 use sut::SystemKind;
 use testbed::{Guard, Registry};
 
-use crate::ssh::protocol::{FILE, FetchScope, HostCheck, HostPlan, REPLY, REQUEST, Reply, Request};
+use crate::connection::{self, REQUEST, Reply};
+use crate::ssh::protocol::{FILE, FetchScope, HostCheck, HostPlan, Request};
 
 mod check;
 mod command;
@@ -66,15 +67,8 @@ fn dispatch(session: &Arc<HostSession>, channel: &Channel) -> io::Result<()> {
         if message.kind == FILE {
             crate::ssh::transfer::receive(&session.folder.join("files"), &message.payload)?;
         } else if message.kind == REQUEST {
-            let (id, request): (u64, Request) = serde_json::from_slice(&message.payload)?;
             let session = Arc::clone(session);
-            let sender = channel.sender().clone();
-            base::thread::spawn(move || {
-                let handled =
-                    std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| session.handle(request, &sender)));
-                let reply = handled.unwrap_or_else(|_| Err("assize has panicked; please report this".into()));
-                sender.send(REPLY, &serde_json::to_vec(&(id, reply))?)
-            });
+            connection::answer(&message, channel.sender(), move |request, sender| session.handle(request, sender))?;
         }
     }
 }

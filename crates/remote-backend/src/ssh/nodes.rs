@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use sut::{NodeProgram, RunError, Site, System};
 use testbed::{Exit, Footprint, RunTag};
 
-use crate::ssh::connection::HostConnection;
+use crate::connection::HostConnection;
 use crate::ssh::launcher::RemoteLauncher;
 use crate::ssh::plan_files::PlanFiles;
 use crate::ssh::protocol::{

@@ -10,17 +10,19 @@ use std::time::Duration;
 use base::NodeId;
 use base::thread::in_parallel;
 use fault::Requirement;
+use load::remote::{Message, SshHost, Worker};
 use plan::EffectivePlan;
 use runner::folder::short_path;
 use runner::{Folder, RunPlan, Stop};
 use sut::{Layout, NodeAddress, RunError, Site};
 use testbed::RunTag;
 
-use crate::ssh::connection::HostConnection;
+use crate::connection::HostConnection;
 use crate::ssh::nodes::{Host, RemoteNodes};
 use crate::ssh::plan_files::PlanFiles;
 use crate::ssh::protocol::{HostCheck, HostFacts, HostPlan, NodePlace, Request};
 use crate::ssh::settings::{SshSettings, expand_variables};
+use crate::ssh::transfer;
 
 /// A host needs this much room beside the plan's files.
 const MIN_FREE_BYTES: u64 = 100_000_000;
@@ -131,7 +133,7 @@ fn connect(settings: &SshSettings, nodes: usize, folder: &Folder, stop: &Stop) -
         let logs = folder.file("nodes");
         let nodes = NodeId::all(nodes).skip(index).step_by(count).collect();
         threads.push(base::thread::spawn(move || {
-            ReachedHost::new(HostConnection::open(&host, max_silence, logs)?, address, nodes)
+            ReachedHost::new(start_worker(&host, max_silence, logs)?, address, nodes)
         }));
     }
     while !threads.iter().all(std::thread::JoinHandle::is_finished) {
@@ -182,7 +184,7 @@ fn check(host: &ReachedHost, needs: &PlanNeeds<'_>, stop: &Stop) -> Result<HostC
         let needed = needed / 1_000_000;
         return Err(format!("`{name}` has {free} MB free, and needs {needed} MB; make room, or set `ssh.folder`"));
     }
-    files.all.iter().take_while(|_| !stop.is_set()).try_for_each(|path| host.connection.upload(path))?;
+    files.all.iter().take_while(|_| !stop.is_set()).try_for_each(|path| upload(&host.connection, path))?;
     let root = host.facts.folder.join("files");
     let system = system_section(needs.settings, files, &root);
     let names = BTreeSet::from_iter(plan::variables(&system).map(|(_, name)| name));
@@ -245,4 +247,19 @@ fn address_hint(name: &str) -> String {
 
 fn interrupted(folder: &Folder) -> RunError {
     RunError::Interrupted { folder: folder.path().display().to_string() }
+}
+
+/// Starts assize on the host. The files that it sends go to `nodes_folder`.
+fn start_worker(host: &SshHost, max_silence: Duration, nodes_folder: PathBuf) -> Result<HostConnection, String> {
+    log::debug!(target: "ssh_backend", "connecting to {host}");
+    let worker = Worker::start(host, &["host", &max_silence.as_millis().to_string()], max_silence)?;
+    let receive = move |message: Message| transfer::receive(&nodes_folder, &message.payload);
+    Ok(HostConnection::new(host.to_string(), worker, Box::new(receive)))
+}
+
+/// Copies a file, or creates a folder, below the host's `files`.
+fn upload(connection: &HostConnection, path: &Path) -> Result<(), String> {
+    log::debug!(target: "ssh_backend", "uploading `{}`", path.display());
+    let sent = transfer::send(&connection.sender()?, path, path.strip_prefix("/").unwrap_or(path), 0);
+    sent.map(drop).map_err(|error| format!("cannot copy `{}` to `{}`: {error}", path.display(), connection.name))
 }

@@ -10,14 +10,8 @@ use serde::{Deserialize, Serialize};
 use sut::{NodeProgram, NodeSpec};
 use testbed::Exit;
 
-/// The message kind for an id and a [`Request`].
-pub(crate) const REQUEST: u8 = 1;
-/// The message kind for a request's id and its [`Reply`].
-pub(crate) const REPLY: u8 = 2;
 /// The message kind for a chunk of a file (`transfer`).
 pub(crate) const FILE: u8 = 3;
-
-pub(crate) type Reply = Result<serde_json::Value, String>;
 
 /// The index of a node.
 pub(crate) type NodeIndex = u16;

@@ -421,6 +421,17 @@ finding_kinds! {
             "no node took over after fault #{id} ({fault})",
         ],
     }
+    /// Requests through a Service failed while Kubernetes replaced its pods in a rollout or an eviction.
+    LostInPlannedChange = "lost-in-planned-change", Failure {
+        fields: [count, change, workload, cause],
+        title: [
+            "{change} of `{workload}` lost {count=1} request: {cause}",
+            "{change} of `{workload}` lost {count} requests: {cause}",
+            "{change} of `{workload}` lost {count=1} request",
+            "{change} of `{workload}` lost {count} requests",
+        ],
+        signature: ["a planned change of `{workload}` lost requests: {cause}", "a planned change of `{workload}` lost requests"],
+    }
     /// A step of a scenario always failed, while others succeeded.
     FailedStep = "failed-step", Summary {
         fields: [step, attempts],

@@ -68,12 +68,14 @@ pub struct FaultEvidence {
     pub holds: bool,
     /// Whether the run has ended an operator's action before that was done.
     pub is_cut_off: bool,
+    /// How long the fault has gone on only because the cluster had not started its nodes again.
+    pub restart_wait: Option<Duration>,
 }
 
 impl FaultEvidence {
     /// An observation, and whether it confirms the action.
     pub fn new(holds: bool, text: impl Into<String>) -> FaultEvidence {
-        FaultEvidence { text: text.into(), holds, is_cut_off: false }
+        FaultEvidence { text: text.into(), holds, is_cut_off: false, restart_wait: None }
     }
 
     /// The evidence of a SIGTERM to this many processes of a node.
@@ -99,7 +101,7 @@ impl FaultEvidence {
     /// The evidence of an action that was still going on when its fault ended.
     pub fn cut_off_action(node: NodeId, name: &str) -> FaultEvidence {
         let text = format!("`{name}` was cut off on {node}, because it took longer than its fault; raise `lasts`");
-        FaultEvidence { text, holds: false, is_cut_off: true }
+        FaultEvidence { is_cut_off: true, ..FaultEvidence::new(false, text) }
     }
 
     /// The evidence of an action that has failed because its node has ended. That is an effect.
@@ -146,10 +148,26 @@ impl ResolvedFault {
         self.nodes(|action| matches!(action, FaultAction::Kill(_)))
     }
 
+    /// The nodes that it affects: those whose processes change, or the smaller side of a partition.
+    pub fn affected(&self) -> Vec<NodeId> {
+        affected_nodes(&self.actions)
+    }
+
     /// The nodes of the actions that satisfy a condition.
     pub fn nodes(&self, condition: impl Fn(&FaultAction) -> bool) -> Vec<NodeId> {
         self.actions.iter().filter(|action| condition(action)).filter_map(FaultAction::node).collect()
     }
+}
+
+fn affected_nodes(actions: &[FaultAction]) -> Vec<NodeId> {
+    let mut touched: BTreeMap<NodeId, usize> = BTreeMap::new();
+    for action in actions {
+        let ends = action.link_faults().into_iter().flat_map(|(link, _)| [link.from, link.to]);
+        ends.chain(action.node()).for_each(|node| *touched.entry(node).or_default() += 1);
+    }
+    // Each node of the smaller side loses more links than each of the larger.
+    let max_count = touched.values().max().copied().unwrap_or(0);
+    touched.into_iter().filter(|(_, count)| *count == max_count).map(|(node, _)| node).collect()
 }
 
 /// The evidence of a healed fault; `None` while it is still being healed.
@@ -437,5 +455,20 @@ pub trait Stages {
     /// Whether the run was stopped early.
     fn is_stopped(&self) -> bool {
         false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use fault::LinkRule;
+
+    use super::*;
+
+    #[test]
+    fn a_partition_affects_its_smaller_side() {
+        let cut = |from: u16, to: u16| FaultAction::Link { from: NodeId(from), to: NodeId(to), rule: LinkRule::CLEAR };
+        let minority = [cut(0, 2), cut(0, 3), cut(0, 4), cut(1, 2), cut(1, 3), cut(1, 4)];
+        assert_eq!(affected_nodes(&minority), [NodeId(0), NodeId(1)]);
+        assert_eq!(affected_nodes(&[FaultAction::Kill(NodeId(3))]), [NodeId(3)]);
     }
 }

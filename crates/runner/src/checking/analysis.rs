@@ -49,6 +49,7 @@ mod node_metrics;
 mod outside_work;
 mod over_time;
 mod recorded;
+mod restart_waits;
 mod servers;
 mod service_names;
 mod steps;
@@ -672,6 +673,7 @@ impl StoredRun {
         let mode = if self.record.closed_loop { LoopMode::Closed } else { LoopMode::Open };
         let mut measured = Measurement::from_history(self.timed_history(), self.span(), &faults, mode);
         self.excuse_unobserved_recoveries(&mut measured);
+        measured.recoveries.iter_mut().for_each(|recovery| restart_waits::deduct(recovery, &self.faults));
         measured.growths.extend(measure::growth::node_trends(&self.footprints, self.span()));
         measured
     }

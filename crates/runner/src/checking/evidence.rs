@@ -11,6 +11,7 @@
 //! - [`tested_faults`]: work has met each fault, and not all hit [`unused_services`];
 //! - [`replicas`]: the nodes' own copies have converged;
 //! - [`failover`]: another node took over wherever the plan says so;
+//! - [`planned_changes`]: no rollout or eviction has lost a request;
 //! - [`answers`]: every answer had the shape that its operation expects;
 //! - [`steps`]: every step of every scenario succeeded.
 //!
@@ -39,6 +40,7 @@ mod failure_streaks;
 mod final_reads;
 pub mod load;
 mod omissions;
+mod planned_changes;
 mod preload;
 mod recovery;
 mod replicas;
@@ -91,6 +93,7 @@ impl Evidence {
             tasks::check,
             replicas::check,
             failover::check,
+            planned_changes::check,
             steps::check,
             tested_faults::check,
             load::check,

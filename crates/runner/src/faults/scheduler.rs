@@ -565,14 +565,17 @@ impl FaultScheduler {
             .rolling_restart()
             .map(|settings| RestartProgress::new(settings.clone(), fault.killed(), &self.grace_periods));
         // The actions of these faults only say which nodes are affected.
-        let names_nodes = restart.is_some() || effect.commands().is_some() || !fault.failing_disks().is_empty();
+        let names_nodes = restart.is_some()
+            || effect.commands().is_some()
+            || !fault.failing_disks().is_empty()
+            || fault::PodChange::from_fault(&fault.spec).is_some();
         let mut observed =
             if names_nodes { Vec::new() } else { cluster.apply(&self.in_force.begin(fault.id, &fault.actions)) };
         let injected = cluster.inject_fault(&fault);
         let has_mechanism = injected.is_some();
         observed.extend(injected.unwrap_or_else(|| missing_mechanism::evidence_at_start(&fault)));
         let record = FaultRecord {
-            nodes: affected_nodes(&fault.actions),
+            nodes: fault.affected().iter().map(NodeId::to_string).collect(),
             evidence: observed.iter().map(|evidence| evidence.text.clone()).collect(),
             ..FaultRecord::beginning(injection, now)
         };
@@ -652,6 +655,7 @@ impl FaultScheduler {
             observed.extend(packet_evidence(actions, &packets_before, &cluster.packet_traffic()));
         }
         record.is_cut_off = observed.iter().any(|evidence| evidence.is_cut_off);
+        record.restart_wait_ns = observed.iter().find_map(|it| it.restart_wait).map(|wait| wait.as_nanos() as u64);
         record.proven = confirmed && observed.iter().all(|evidence| evidence.holds);
         if links(actions).next().is_some() {
             let affected = affected_links(actions, &before, &cluster.traffic());
@@ -760,19 +764,6 @@ fn taken_down(actions: &[FaultAction]) -> impl Iterator<Item = NodeId> + '_ {
     })
 }
 
-/// The nodes that a fault affects: those whose processes change, or the smaller side of a
-/// partition.
-fn affected_nodes(actions: &[FaultAction]) -> Vec<String> {
-    let mut touched: BTreeMap<NodeId, usize> = BTreeMap::new();
-    for action in actions {
-        let ends = action.link_faults().into_iter().flat_map(|(link, _)| [link.from, link.to]);
-        ends.chain(action.node()).for_each(|node| *touched.entry(node).or_default() += 1);
-    }
-    // Each node of the smaller side loses more links than each of the larger.
-    let max_count = touched.values().max().copied().unwrap_or(0);
-    touched.into_iter().filter(|(_, count)| *count == max_count).map(|(node, _)| node.to_string()).collect()
-}
-
 /// A note on why a fault that targets the leader or a follower hits a random node.
 fn random_target_note(injection: &Injection, expects_leader: bool) -> String {
     let why = if expects_leader {
@@ -781,17 +772,4 @@ fn random_target_note(injection: &Injection, expects_leader: bool) -> String {
         "assize cannot see who leads this system (for `kind = \"command\"`, set `system.leader`)"
     };
     format!("fault #{} hits a random node instead of the {}: {why}", injection.id, injection.spec.target)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_partition_affects_its_smaller_side() {
-        let cut = |from: u16, to: u16| FaultAction::Link { from: NodeId(from), to: NodeId(to), rule: LinkRule::CLEAR };
-        let minority = [cut(0, 2), cut(0, 3), cut(0, 4), cut(1, 2), cut(1, 3), cut(1, 4)];
-        assert_eq!(affected_nodes(&minority), ["n1", "n2"]);
-        assert_eq!(affected_nodes(&[FaultAction::Kill(NodeId(3))]), ["n4"]);
-    }
 }

@@ -44,7 +44,7 @@ pub(crate) const SECTION: Section = Section {
         field(
             "timeout",
             "duration",
-            "`system.start_limit`; `\"5s\"` for endpoints",
+            "`system.start_limit`; `\"5s\"` for endpoints; at most `\"90s\"` on Kubernetes",
             "how long nodes may take to get ready, final reads and probes to succeed, late writes to appear, and a steady load to be served again",
         ),
         field(

@@ -421,6 +421,7 @@ impl PlanSections {
         stored_data::read(&root.section("workload"), workload, &mut system, load.phases.final_reads);
         let check = checks.online.for_workload(&root.section("check"), workload, &checks.objectives);
         let client = load.client?;
+        let may_have_agents = load.agents.is_some() || system.transport() == Transport::Pods;
         let make_generator = || Some(read_workload(&root, seed, backend)?.1);
         Some(RunPlan {
             name: self.name,
@@ -435,7 +436,7 @@ impl PlanSections {
                 profile: load.profile?,
                 is_sent: load.is_sent,
                 has_nothing_to_read,
-                attached: load.agents.as_ref().map(|_| agent::attached_files(&root)).unwrap_or_default(),
+                attached: if may_have_agents { agent::attached_files(&root) } else { Default::default() },
                 agents: load.agents,
                 shape: load.shape,
             },
@@ -615,7 +616,11 @@ struct CheckSections {
 
 impl CheckSections {
     fn read(root: &Table<'_>, system: Option<&System>, load: &LoadSections, backend: &BackendKind) -> Self {
-        let start_timeout = system.map(|system| system.info().start_timeout);
+        // The limit of a start on Kubernetes is long because images must be pulled, and a recovery needs none.
+        let start_timeout = system.map(|system| match system.transport() {
+            Transport::Pods => system.info().start_timeout.min(Duration::from_secs(90)),
+            _ => system.info().start_timeout,
+        });
         let steps = load.workload.as_ref().map(|(_, generator)| generator.steps()).unwrap_or_default();
         let losses = root.table("objectives").filter(|_| load.is_sent).and_then(|table| table.get("lost_writes"));
         CheckSections {

@@ -109,6 +109,9 @@ pub struct FaultRecord {
     /// Whether it is an operator's action that the run has ended early. The system may lack a member since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_cut_off: bool,
+    /// How much of its end was the wait for Kubernetes to start the nodes again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restart_wait_ns: Option<u64>,
 }
 
 impl FaultRecord {

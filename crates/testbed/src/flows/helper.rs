@@ -83,7 +83,10 @@ pub fn serve(_arguments: &[String], input: &mut dyn BufRead, output: &mut dyn Wr
         };
         writeln!(output, "{}", answer.unwrap_or_else(|error| error.to_string()))?;
     }
-    Ok(())
+    // A pod that a run has attached to outlives the helper.
+    let routes = Netlink::open()?;
+    let _ = routes.remove_mark_route(libc::AF_INET6, DISCARD_MARK);
+    routes.remove_mark_route(libc::AF_INET, DISCARD_MARK)
 }
 
 fn reset_connections(request: &str) -> io::Result<u64> {

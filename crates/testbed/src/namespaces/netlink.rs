@@ -103,6 +103,16 @@ impl Netlink {
 
     /// Routes all packets with this mark to `lo`, by a routing table with the mark's number.
     pub fn route_mark_to_loopback(&self, family: i32, mark: u32) -> io::Result<()> {
+        self.change_mark_route(family, mark, [(libc::RTM_NEWROUTE, REPLACE), (libc::RTM_NEWRULE, libc::NLM_F_CREATE)])
+    }
+
+    /// Undoes [`route_mark_to_loopback`](Self::route_mark_to_loopback).
+    pub fn remove_mark_route(&self, family: i32, mark: u32) -> io::Result<()> {
+        self.change_mark_route(family, mark, [(libc::RTM_DELROUTE, 0), (libc::RTM_DELRULE, 0)])
+    }
+
+    /// Sends a request of the first kind and flags for the route, and one of the second for its rule.
+    fn change_mark_route(&self, family: i32, mark: u32, [for_route, for_rule]: [(u16, i32); 2]) -> io::Result<()> {
         let mark = mark.to_ne_bytes();
         let route = RouteHeader {
             family,
@@ -113,11 +123,11 @@ impl Netlink {
             kind: libc::RTN_LOCAL,
         };
         let interface = attribute(libc::RTA_OIF, &LOOPBACK.to_ne_bytes());
-        self.request(libc::RTM_NEWROUTE, REPLACE, &[route.to_bytes(), attribute(libc::RTA_TABLE, &mark), interface])?;
+        self.request(for_route.0, for_route.1, &[route.to_bytes(), attribute(libc::RTA_TABLE, &mark), interface])?;
         // struct fib_rule_hdr
         let rule = [[family as u8, 0, 0, 0], [0, 0, 0, FR_ACT_TO_TBL], [0; 4]];
         let parts = [rule.concat(), attribute(FRA_FWMARK, &mark), attribute(FRA_TABLE, &mark)];
-        self.request(libc::RTM_NEWRULE, libc::NLM_F_CREATE, &parts)
+        self.request(for_rule.0, for_rule.1, &parts)
     }
 
     /// Sends a request and reads its acknowledgement.

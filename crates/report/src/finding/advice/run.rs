@@ -179,6 +179,12 @@ pub(super) const ADVICE: &[Advice] = &[
         next: "Start the program with `exec` and handle the signal, or raise `stop_grace_period` or `grace`.",
     },
     Advice {
+        kinds: &[LostInPlannedChange],
+        causes: "A server stops on SIGTERM while its Service still sends it connections, or ignores SIGTERM and is \
+                 killed. Or a new pod counts as ready before it serves.",
+        next: "Make the change that the finding suggests: a `preStop` hook, a handler for SIGTERM, or a readiness probe.",
+    },
+    Advice {
         kinds: &[Exception],
         causes: "A request failed during a fault, which is often as it should be.",
         next: "Check that it stops after the fault. To fail the run on it, add it to `check.log_patterns`.",

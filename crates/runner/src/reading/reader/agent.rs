@@ -55,6 +55,31 @@ impl PortablePlan {
     }
 }
 
+impl RunPlan {
+    /// Whether the run has a load. A trial sends only one operation of each kind.
+    pub fn sends_load(&self) -> bool {
+        self.load.is_sent && self.execution.tap.is_none()
+    }
+
+    /// Why this many agents cannot share the load, for a backend that starts agents of its own.
+    pub fn agent_obstacle(&self, agents: usize) -> Option<&'static str> {
+        let sessions = self.load.generator.sessions();
+        let has_own_loads = sessions.is_some_and(|sessions| !sessions.loads().is_empty());
+        let engines = agents * self.load.client.threads;
+        let obstacles = [
+            (!self.schedule.moves.is_empty(), "moves must see each operation"),
+            (self.system.driver_properties().has_script, "its requests depend on earlier responses"),
+            (self.load.workload.name == "custom", "the workload `custom` draws from earlier results"),
+            (self.settings.has("client.add.id"), "agents do not report the ids of `client.add.id`"),
+            (!self.system.info().init_output.values().is_empty(), "agents do not get the output of `system.init`"),
+            (self.fixture.build.is_some(), "agents do not get the files of `[build]`"),
+            (has_own_loads && engines > 1, "its scenarios have loads of their own"),
+            (self.load.client.processes < engines, "`client.processes` is less than the threads of all agents"),
+        ];
+        obstacles.into_iter().find(|(applies, _)| *applies).map(|(_, reason)| reason)
+    }
+}
+
 impl Registry {
     /// Reads a plan in a load agent.
     ///

@@ -8,8 +8,8 @@ use fault::Flow;
 use testbed::flows::{AddressedToxic, ToxicRequest};
 use testbed::nftables::Ruleset;
 
-use crate::compose::flows;
-use crate::compose::shell::NetworkShell;
+use crate::filter::flows;
+use crate::filter::shell::NetworkShell;
 
 /// Together they are longer than Linux delays an acknowledgement.
 const DRAIN_POLLS: usize = 12;

@@ -1,35 +1,63 @@
 //! Drops the packets that a node receives from others, with nftables rules in its container's
 //! network namespace, and applies the faults of its flows. The rules disappear with the container, and
-//! the host's firewall is untouched.
+//! the host's firewall is untouched. Compose and Kubernetes differ only in how they enter that namespace.
+//!
+//! - `shell` runs `nft` and the helper there.
+//! - `flows`, `lookups` and `toxics` write the rules for faults on one link, for `dns`, and for Toxiproxy.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use base::NodeId;
-use fault::{CallFilter, DnsAnswer, Flow, FlowEffect, LinkRule};
+use fault::{CallFilter, ClusterView, DnsAnswer, FaultAction, Flow, FlowEffect, Injection, LinkRule};
 use runner::Unsupported;
 use sut::LinkCounters;
 use testbed::flows::{ALIAS_PREFIX, PayloadFilter, replace_payload_filter};
 use testbed::nftables::{self, Ruleset};
 
-use crate::compose::engine::ContainerState;
-use crate::compose::flows::{self, INCOMING};
-use crate::compose::shell::NetworkShell;
-use crate::compose::tools::HostTools;
-use crate::compose::toxics::NodeToxics;
+use self::flows::{INCOMING, LEAVING};
+use self::lookups::NameServer;
+use self::shell::NetworkShell;
+use self::toxics::NodeToxics;
 
-const TABLE: &str = "assize";
+mod flows;
+pub(crate) mod lookups;
+pub(crate) mod shell;
+mod toxics;
+
+/// The name of the table of rules.
+pub(crate) const TABLE: &str = "assize";
+/// The name of the built-in program that does what nftables cannot.
+pub(crate) const HELPER: &str = "flows";
 const NOT_ENTERED: &str = "its network was not entered";
+
+/// The network namespace of a node.
+pub(crate) trait NodeNetwork {
+    /// A text that changes when the node gets another namespace.
+    fn id(&self) -> String;
+
+    /// Starts a shell there.
+    fn shell(&self) -> Result<NetworkShell, String>;
+
+    /// Starts the [`HELPER`] there, and waits until it listens.
+    fn helper(&self) -> Result<NetworkShell, String>;
+
+    /// Where its lookups go.
+    fn name_server(&self) -> NameServer;
+}
 
 /// The rules of one node, and their counters by name.
 #[derive(Default)]
 pub(crate) struct NodeFilter {
     shell: Option<NetworkShell>,
     helper: Option<NetworkShell>,
-    /// The container's init process when its namespace was entered.
-    pid: u32,
+    /// The id of the namespace that was entered.
+    network: String,
+    name_server: NameServer,
     /// By sender.
     rules: BTreeMap<NodeId, LinkRule>,
+    /// The nodes to which it may send no reply.
+    cut_receivers: BTreeSet<NodeId>,
     /// By fault, each with the addresses of its other ends.
     flows: BTreeMap<u32, (Flow, Vec<IpAddr>)>,
     /// By fault. The helper has copies, which do the counting.
@@ -53,6 +81,21 @@ impl NodeFilter {
         let before = self.rules.insert(from, rule);
         self.rules.retain(|_, rule| !rule.is_clear());
         before.unwrap_or_default()
+    }
+
+    /// Also drops what it sends to a node on open connections, or no longer. A reply through a Service
+    /// arrives from the Service's address, so the rules of its receiver cannot tell who has sent it.
+    pub fn set_replies_cut(&mut self, to: NodeId, is_cut: bool) {
+        if is_cut {
+            self.cut_receivers.insert(to);
+        } else {
+            self.cut_receivers.remove(&to);
+        }
+    }
+
+    /// Gives the flows the current addresses of their other ends.
+    pub fn update_peers(&mut self, peers_of: impl Fn(&Flow) -> Vec<IpAddr>) {
+        self.flows.values_mut().for_each(|(flow, peers)| *peers = peers_of(flow));
     }
 
     /// Resets the connections with these peers, on one port or on all. Returns their number.
@@ -130,27 +173,31 @@ impl NodeFilter {
     }
 
     pub fn has_rules(&self) -> bool {
-        !self.rules.is_empty() || self.needs_helper()
+        !self.rules.is_empty() || !self.cut_receivers.is_empty() || self.needs_helper()
     }
 
     fn needs_helper(&self) -> bool {
         !self.flows.is_empty() || !self.dns_faults.is_empty()
     }
 
-    /// Whether the container has started again since its namespace was entered.
-    pub fn is_outdated(&self, container: &ContainerState) -> bool {
-        self.shell.is_some() && container.is_up() && container.pid != self.pid
+    pub fn has_entered(&self) -> bool {
+        self.shell.is_some()
     }
 
-    /// Enters the network namespace of a container that has just started. It has no rules yet.
-    pub fn enter(
-        &mut self,
-        tools: &HostTools<'_>,
-        container: &ContainerState,
-        with_helper: bool,
-    ) -> Result<(), String> {
+    /// Whether it has entered the namespace with this id.
+    pub fn is_in(&self, network: &str) -> bool {
+        self.shell.is_some() && self.network == network
+    }
+
+    /// Whether it has entered another namespace than this one.
+    pub fn is_outdated(&self, network: &str) -> bool {
+        self.shell.is_some() && self.network != network
+    }
+
+    /// Enters the network namespace of a node. A new one has no rules yet.
+    pub fn enter(&mut self, network: &dyn NodeNetwork, with_helper: bool) -> Result<(), String> {
         // The sampler may have noticed the start first.
-        if self.shell.is_none() || self.pid != container.pid {
+        if !self.is_in(&network.id()) {
             self.earlier = self.counters();
             let faults = Vec::from_iter(self.payload_filters.keys().copied());
             self.payload_filters =
@@ -162,10 +209,12 @@ impl NodeFilter {
             self.is_stale = false;
             self.shell = None;
             self.helper = None;
-            self.shell = Some(tools.network_shell(Some(container)).map_err(|error| error.to_string())?);
+            self.shell = Some(network.shell()?);
+            self.network = network.id();
+            self.name_server = network.name_server();
         }
         if with_helper && self.helper.is_none() {
-            let helper = self.helper.insert(tools.flow_helper(container).map_err(|error| error.to_string())?);
+            let helper = self.helper.insert(network.helper()?);
             self.toxics.enter(helper)?;
             for (alias, port) in &self.aliases {
                 open_alias(helper, *alias, *port)?;
@@ -174,7 +223,6 @@ impl NodeFilter {
                 replace_payload_filter(*fault, Some(filter), |line| helper.ask(line))?;
             }
         }
-        self.pid = container.pid;
         Ok(())
     }
 
@@ -187,17 +235,27 @@ impl NodeFilter {
         for (fault, (flow, peers)) in &self.flows {
             peers.iter().for_each(|peer| flows::add_rules(&mut ruleset, *fault, flow, *peer));
         }
-        crate::compose::lookups::add_rules(&mut ruleset, &self.dns_faults);
+        for to in &self.cut_receivers {
+            for address in &addresses[to.index()] {
+                let replies = format!("{} daddr {address} tcp flags & (syn | ack) != syn", family(*address));
+                ruleset.drop(LEAVING, &replies, 1.0, &format!("to_{}", to.index()));
+            }
+        }
+        lookups::add_rules(&mut ruleset, &self.dns_faults, self.name_server);
         self.toxics.add_rules(&mut ruleset, self.helper.as_mut());
         self.shell.as_mut().ok_or(NOT_ENTERED)?.nft(&ruleset.to_string())?;
         self.is_stale = true;
         Ok(())
     }
 
-    /// The drop counters by sender, across all restarts.
-    pub fn dropped(&mut self) -> BTreeMap<NodeId, LinkCounters> {
-        let sender = |name: &str| Some(NodeId(name.strip_prefix("from_")?.parse().ok()?));
-        self.counters().into_iter().filter_map(|(name, count)| Some((sender(&name)?, count))).collect()
+    /// The drop counters by sender and receiver, across all restarts. This filter is that of `node`.
+    pub fn dropped(&mut self, node: NodeId) -> Vec<((NodeId, NodeId), LinkCounters)> {
+        let link = |name: &str| match name.split_once('_')? {
+            ("from", other) => Some((NodeId(other.parse().ok()?), node)),
+            ("to", other) => Some((node, NodeId(other.parse().ok()?))),
+            _ => None,
+        };
+        self.counters().into_iter().filter_map(|(name, count)| Some((link(&name)?, count))).collect()
     }
 
     fn counters(&mut self) -> BTreeMap<String, LinkCounters> {
@@ -216,16 +274,46 @@ fn open_alias(helper: &mut NetworkShell, alias: u16, port: u16) -> Result<(), St
     if error.is_empty() { Ok(()) } else { Err(error) }
 }
 
-/// Why packet filtering is unsupported; `None` if a test rule works in an empty network namespace.
-pub(crate) fn unavailable(tools: &HostTools<'_>) -> Option<Unsupported> {
-    if sut::find_program("nft").is_none() {
-        return Some(Unsupported::new("this machine has no `nft` to drop packets with", &testbed::install("nftables")));
-    }
+/// Why this machine cannot bring the program that filters packets, if it cannot.
+pub(crate) fn missing_nft() -> Option<Unsupported> {
+    let unsupported =
+        || Unsupported::new("this machine has no `nft` to drop packets with", &testbed::install("nftables"));
+    sut::find_program("nft").is_none().then(unsupported)
+}
+
+/// Installs a rule for a test, in a namespace that nobody uses.
+pub(crate) fn try_rule(shell: &mut NetworkShell) -> Result<(), String> {
     let rules = ruleset(&BTreeMap::from([(NodeId(0), LinkRule::CUT)]), &[vec![IpAddr::from([127, 0, 0, 1])]]);
-    let shell = tools.network_shell(None).map_err(|error| error.to_string());
-    let error = shell.and_then(|mut shell| shell.nft(&rules.to_string())).err()?;
-    let hint = "use a kernel with nf_tables, and an engine that grants CAP_NET_ADMIN";
-    Some(Unsupported::new(&format!("packets cannot be filtered here: {error}"), hint))
+    shell.nft(&rules.to_string()).map(drop)
+}
+
+/// Why a fault of processes or of the network is unsupported, if it is. `no_filter` checks packet filtering.
+pub(crate) fn unsupported(
+    injection: &Injection,
+    nodes: usize,
+    no_filter: &dyn Fn() -> Option<Unsupported>,
+) -> Option<Unsupported> {
+    if injection.spec.flows().is_some() || injection.spec.kind.name == fault::DNS.name {
+        return no_filter();
+    }
+    let hint = "for `delay`, `flaky` and `bandwidth`, name the link with `from` or `port`";
+    let actions = injection.actions(&ClusterView::new(nodes, Some(NodeId(0))));
+    actions.iter().find_map(|action| match action {
+        FaultAction::Kill(_) | FaultAction::Start(_) | FaultAction::Pause(_) | FaultAction::Resume(_) => None,
+        FaultAction::Link { rule, .. } if rule.delay.is_zero() && rule.jitter.is_zero() => no_filter(),
+        _ => Some(Unsupported::new("packets between all containers can only be dropped", hint)),
+    })
+}
+
+/// Whether a fault needs the helper in the nodes' networks.
+pub(crate) fn needs_helper(injection: &Injection, nodes: usize) -> bool {
+    injection.spec.flows().is_some()
+        || injection.spec.kind.name == fault::DNS.name
+        || injection.link_faults(nodes).messages.reset_on_heal
+}
+
+fn family(address: IpAddr) -> &'static str {
+    if address.is_ipv4() { "ip" } else { "ip6" }
 }
 
 /// Packets are dropped on arrival, because a drop on output would return an error to the sender.
@@ -236,7 +324,7 @@ fn ruleset(rules: &BTreeMap<NodeId, LinkRule>, addresses: &[Vec<IpAddr>]) -> Rul
         let share = if rule.cut { 1.0 } else { rule.loss };
         let counter = format!("from_{}", from.index());
         for address in &addresses[from.index()] {
-            let family = if address.is_ipv4() { "ip" } else { "ip6" };
+            let family = family(*address);
             // The packets that the helper has queued come back through `lo`.
             ruleset.drop(INCOMING, &format!("iifname != lo {family} saddr {address}"), share, &counter);
         }

@@ -13,10 +13,10 @@ use testbed::nftables::Ruleset;
 
 /// The chain of packets for the node.
 pub(crate) const INCOMING: &str = "in";
-const OUTGOING: &str = "out";
+pub(crate) const OUTGOING: &str = "out";
 /// Older kernels can reject a packet only after they have routed it.
 const ARRIVED: &str = "arrived";
-const LEAVING: &str = "leaving";
+pub(crate) const LEAVING: &str = "leaving";
 
 /// The marks of the faults lie between [`DISCARD_MARK`] and this one.
 const LAST_MARK: u32 = TOXIC_MARK;

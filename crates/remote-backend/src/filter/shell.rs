@@ -2,8 +2,8 @@
 //! would delay a fault by seconds. The shell also keeps the namespace, with its counters, when the
 //! node is killed.
 
-use std::io::{self, BufRead, BufReader, PipeReader, Write};
-use std::process::{ChildStdin, Command, Stdio};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::process::{Command, Stdio};
 
 use sut::shell::quote_after;
 
@@ -12,8 +12,10 @@ const END: &str = "exit code ";
 
 /// The shell ends when it is dropped, or when assize dies.
 pub(crate) struct NetworkShell {
-    input: ChildStdin,
-    output: BufReader<PipeReader>,
+    input: Box<dyn Write + Send>,
+    output: BufReader<Box<dyn Read + Send>>,
+    /// The path of `nft` for the shell.
+    nft: String,
 }
 
 impl NetworkShell {
@@ -23,7 +25,13 @@ impl NetworkShell {
         let mut child = command.stdin(Stdio::piped()).stdout(writer.try_clone()?).stderr(writer).spawn()?;
         let input = child.stdin.take().ok_or(io::ErrorKind::BrokenPipe)?;
         base::thread::spawn(move || child.wait());
-        Ok(NetworkShell { input, output: BufReader::new(reader) })
+        let nft = sut::find_program("nft").unwrap_or_default();
+        Ok(NetworkShell::from_streams(input, reader, &nft.to_string_lossy()))
+    }
+
+    /// A shell that runs elsewhere. It must end when `input` is dropped.
+    pub fn from_streams(input: impl Write + Send + 'static, output: impl Read + Send + 'static, nft: &str) -> Self {
+        NetworkShell { input: Box::new(input), output: BufReader::new(Box::new(output)), nft: nft.into() }
     }
 
     /// Sends a line. If the program is gone, its output says why.
@@ -63,8 +71,7 @@ impl NetworkShell {
     /// Runs `nft` commands as one transaction, and returns the JSON that they print.
     pub fn nft(&mut self, script: &str) -> Result<String, String> {
         log::debug!(target: "compose_backend", "nft: {}", script.replace('\n', "; "));
-        let nft = sut::find_program("nft").unwrap_or_default();
-        let [nft, script] = [&nft.to_string_lossy(), script].map(|word| quote_after("'", word));
+        let [nft, script] = [&self.nft, script].map(|word| quote_after("'", word));
         // If the shell is gone, its output says why.
         let _ = writeln!(self.input, "'{nft}' -j '{script}' 2>&1; echo \"{END}$?\"");
         let mut printed = Vec::new();

@@ -1,0 +1,241 @@
+//! Creates the run's namespaces, and the objects of the manifests in them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, RandomState};
+use std::time::Duration;
+
+use deployments::kubernetes::{KubernetesSystem, PodSource, items, name_of, pod_spec_pointer, text};
+use serde_json::{Map, Value, json};
+
+use super::api::{self, ApiClient};
+use super::undo::UndoList;
+
+/// The label of the run's namespaces, and of its objects outside them. Its value is the run's own namespace.
+const RUN_LABEL: &str = "assize-run";
+/// These come last, so that their pods find what they mount and call.
+const POD_KINDS: [&str; 6] = ["Pod", "Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob"];
+/// The server needs a moment to serve a kind that has just been defined.
+const NEW_KIND_ATTEMPTS: usize = 20;
+
+/// The namespaces that a run uses.
+#[derive(Clone)]
+pub(super) struct RunNamespaces {
+    /// The new one with the clients, and with the manifests if there are any.
+    pub own: String,
+    /// The new one with the agents.
+    pub agents: String,
+    /// That of the nodes.
+    pub of_nodes: String,
+    /// The labels of the pods, if the run attaches to them.
+    pub selector: Option<String>,
+}
+
+/// An object of the manifests, and where it goes.
+pub(super) struct PlacedObject {
+    /// Its API group, which is empty for the core.
+    pub group: String,
+    /// The plural of its kind.
+    pub resource: String,
+    /// `None` if it is cluster-wide.
+    pub namespace: Option<String>,
+    object: Value,
+}
+
+impl RunNamespaces {
+    pub fn new(system: &KubernetesSystem) -> RunNamespaces {
+        let own = format!("assize-{:08x}", RandomState::new().hash_one(std::process::id()) >> 32);
+        let (of_nodes, selector) = match &system.source {
+            Some(PodSource::Attached { namespace, selector }) => (namespace.clone(), Some(selector.clone())),
+            _ => (own.clone(), None),
+        };
+        RunNamespaces { agents: format!("{own}-agents"), own, of_nodes, selector }
+    }
+
+    pub fn is_attached(&self) -> bool {
+        self.selector.is_some()
+    }
+
+    pub fn describe(&self, context: &str) -> String {
+        let nodes = format!("the pods are in the namespace `{}` of `{context}`", self.of_nodes);
+        if self.is_attached() { format!("{nodes}, and the clients in `{}`", self.own) } else { nodes }
+    }
+
+    /// Creates the run's own namespace with these labels.
+    pub fn create(&self, api: &ApiClient, undo: &UndoList, labels: Map<String, Value>) -> Result<(), String> {
+        self.create_one(api, undo, &self.own, labels)
+    }
+
+    /// Creates the namespace of the agents. Only for pods with their rights does it ask for more than the default.
+    pub fn create_for_agents(&self, api: &ApiClient, undo: &UndoList, has_agent: bool) -> Result<(), String> {
+        let level = has_agent.then(|| ("pod-security.kubernetes.io/enforce".to_string(), "privileged".into()));
+        self.create_one(api, undo, &self.agents, Map::from_iter(level))
+    }
+
+    fn create_one(
+        &self,
+        api: &ApiClient,
+        undo: &UndoList,
+        name: &str,
+        mut labels: Map<String, Value>,
+    ) -> Result<(), String> {
+        labels.insert(RUN_LABEL.into(), self.own.as_str().into());
+        undo.add_namespace(name)?;
+        let namespace = json!({ "metadata": { "name": name, "labels": labels } });
+        api.create("/api/v1/namespaces", &namespace).map_err(|error| format!("cannot create a namespace: {error}"))?;
+        Ok(())
+    }
+}
+
+/// Asks the cluster where each object belongs, and refuses those that would reach beyond the run.
+pub(super) fn place(
+    api: &ApiClient,
+    system: &KubernetesSystem,
+    namespaces: &RunNamespaces,
+    objects: Vec<Value>,
+) -> Result<Vec<PlacedObject>, String> {
+    let mut kinds = defined_kinds(&objects);
+    for version in BTreeSet::from_iter(objects.iter().map(|object| text(&object["apiVersion"]))) {
+        let served = match api.get(&api::version_path(version)) {
+            Err(error) if error.status == 404 => continue,
+            served => served?,
+        };
+        for resource in items(&served["resources"]).iter().filter(|it| !text(&it["name"]).contains('/')) {
+            let kind = (group_of(version).to_string(), text(&resource["kind"]).to_string());
+            kinds.insert(kind, (text(&resource["name"]).to_string(), resource["namespaced"] == true));
+        }
+    }
+    let mut placed = Vec::new();
+    for object in objects {
+        let version = text(&object["apiVersion"]);
+        let group = group_of(version).to_string();
+        let Some((resource, is_namespaced)) = kinds.get(&(group.clone(), text(&object["kind"]).into())).cloned() else {
+            return Err(format!(
+                "the cluster does not know {} of `{version}`; install its operator",
+                describe(&object)
+            ));
+        };
+        let namespace = object["metadata"]["namespace"].as_str().filter(|it| !it.is_empty()).unwrap_or(&namespaces.own);
+        placed.push(PlacedObject { group, resource, namespace: is_namespaced.then(|| namespace.into()), object });
+    }
+    refuse_escapes(system, namespaces, &placed)?;
+    let rank = |kind: &str| (!matches!(kind, "Namespace" | "CustomResourceDefinition"), POD_KINDS.contains(&kind));
+    placed.sort_by_key(|placed| rank(text(&placed.object["kind"])));
+    Ok(placed)
+}
+
+/// The kinds that the manifests define themselves: by group and kind, the plural and whether it has namespaces.
+fn defined_kinds(objects: &[Value]) -> BTreeMap<(String, String), (String, bool)> {
+    let definitions = objects.iter().filter(|object| object["kind"] == "CustomResourceDefinition");
+    let entry = |spec: &Value| {
+        let kind = (text(&spec["group"]).to_string(), text(&spec["names"]["kind"]).to_string());
+        (kind, (text(&spec["names"]["plural"]).to_string(), spec["scope"] == "Namespaced"))
+    };
+    definitions.map(|definition| entry(&definition["spec"])).collect()
+}
+
+fn group_of(version: &str) -> &str {
+    version.split_once('/').map_or("", |(group, _)| group)
+}
+
+fn describe(object: &Value) -> String {
+    format!("the {} `{}`", text(&object["kind"]), name_of(object))
+}
+
+fn refuse_escapes(
+    system: &KubernetesSystem,
+    namespaces: &RunNamespaces,
+    placed: &[PlacedObject],
+) -> Result<(), String> {
+    let outside = placed.iter().filter(|placed| placed.is_outside(namespaces)).map(|placed| match &placed.namespace {
+        Some(namespace) => format!("{} is in the namespace `{namespace}`", describe(&placed.object)),
+        None => format!("{} is cluster-wide", describe(&placed.object)),
+    });
+    let privileged = placed.iter().filter(|placed| placed.has_rights_over_machine());
+    let privileged = privileged.map(|placed| format!("{} has rights over its machine", describe(&placed.object)));
+    let outside = Vec::from_iter(outside.chain(privileged));
+    if !outside.is_empty() && !system.limits.allows_outside_objects {
+        let hint = "take that out, or confirm it with `--set system.allow_outside_objects=true`";
+        return Err(format!("a run touches only its own namespace, but {}; {hint}", outside.join(", and ")));
+    }
+    // No policy of the run's namespace applies to these.
+    let has_route_out = |placed: &&PlacedObject| {
+        let uses_machine = placed.pod_spec()["hostNetwork"] == true;
+        uses_machine || (placed.is_outside(namespaces) && POD_KINDS.contains(&text(&placed.object["kind"])))
+    };
+    match placed.iter().find(has_route_out) {
+        Some(placed) if system.limits.is_offline => Err(format!(
+            "{} is not in the network of the run's namespace, so it has a route out; allow that with `--set system.offline=false`",
+            describe(&placed.object)
+        )),
+        _ => Ok(()),
+    }
+}
+
+impl PlacedObject {
+    pub fn is_outside(&self, namespaces: &RunNamespaces) -> bool {
+        self.namespace.as_ref() != Some(&namespaces.own)
+    }
+
+    fn pod_spec(&self) -> &Value {
+        self.object.pointer(pod_spec_pointer(&self.object)).unwrap_or(&Value::Null)
+    }
+
+    fn has_rights_over_machine(&self) -> bool {
+        let spec = self.pod_spec();
+        let mut containers = ["initContainers", "containers"].into_iter().flat_map(|key| items(&spec[key]));
+        spec["hostPID"] == true || containers.any(|container| container["securityContext"]["privileged"] == true)
+    }
+
+    fn path(&self) -> String {
+        let version = text(&self.object["apiVersion"]);
+        let resource = api::encode(&self.resource);
+        match &self.namespace {
+            Some(namespace) => api::collection(version, namespace, &resource),
+            None => format!("{}/{resource}", api::version_path(version)),
+        }
+    }
+
+    /// It is deleted by the run's label, so that an object of that name which was there before stays.
+    fn store_deletion(&self, undo: &UndoList, run: &str) -> Result<(), String> {
+        let kind = format!("{}.{}", self.resource, self.group);
+        let kind = kind.trim_end_matches('.');
+        let namespace = self.namespace.as_deref().unwrap_or("default");
+        let selector = format!("--selector={RUN_LABEL}={run}");
+        let place = self.namespace.as_ref().map(|namespace| format!(" in `{namespace}`")).unwrap_or_default();
+        undo.add(&format!("its `{kind}`{place}"), &[&["delete", kind, "--namespace", namespace, &selector]])
+    }
+}
+
+/// Creates the objects. Nothing is replaced, except the service account that each namespace gets by itself.
+pub(super) fn create(
+    api: &ApiClient,
+    undo: &UndoList,
+    namespaces: &RunNamespaces,
+    objects: &[PlacedObject],
+) -> Result<(), String> {
+    for placed in objects {
+        let mut object = placed.object.clone();
+        if let Some(metadata) = object["metadata"].as_object_mut() {
+            // A manifest may have been saved from a cluster.
+            metadata.retain(|key, _| !["resourceVersion", "uid", "ownerReferences"].contains(&key.as_str()));
+        }
+        if placed.is_outside(namespaces) {
+            placed.store_deletion(undo, &namespaces.own)?;
+            object["metadata"]["labels"][RUN_LABEL] = namespaces.own.as_str().into();
+        }
+        let create = || api.create(&format!("{}?fieldValidation=Strict", placed.path()), &object);
+        let mut created = create();
+        for _ in 1..NEW_KIND_ATTEMPTS {
+            if created.as_ref().is_err_and(|error| error.status == 404) {
+                std::thread::sleep(Duration::from_millis(250));
+                created = create();
+            }
+        }
+        let is_own_account = object["kind"] == "ServiceAccount" && !placed.is_outside(namespaces);
+        if is_own_account && created.as_ref().is_err_and(|error| error.status == 409) {
+            created = api.patch(&format!("{}/{}", placed.path(), api::encode(name_of(&object))), &object);
+        }
+        created.map_err(|error| format!("the cluster refuses {}: {error}", describe(&object)))?;
+    }
+    Ok(())
+}
