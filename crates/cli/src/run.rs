@@ -172,10 +172,12 @@ impl Series<'_> {
             plan.execution.foreground = Some(foreground.clone());
         }
         let found_with = plan.settings.document().root().section(virtual_backend::NAME).get("found_with");
-        match self.execute(plan) {
+        // With a seed, the user or a search has asked for exactly this run.
+        let may_vary = seed.is_none() && found_with.is_some();
+        let outcome = if may_vary { self.execute_saved_failure(plan) } else { self.execute(plan) };
+        match outcome {
             Ok(results) => {
-                // With a seed, the user or a search has asked for exactly this run.
-                if seed.is_none() && found_with.as_ref().is_some_and(|it| self.may_have_moved(it, &results)) {
+                if may_vary && found_with.as_ref().is_some_and(|it| self.may_have_moved(it, &results)) {
                     return self.vary_saved_failure(&results).unwrap_or_else(|error| failed(&error));
                 }
                 self.summarize(&results, full_summary);

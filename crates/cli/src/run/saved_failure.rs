@@ -3,10 +3,12 @@
 
 use std::path::Path;
 
+use experiments::search::follow_child;
 use explore::{Exploration, ExploreSummary};
 use report::RunResults;
-use run::{Folder, PlanSource, RunError};
+use run::{Event, Folder, PlanSource, RunError, RunPlan};
 use runner::folder::shell_word;
+use testbed::child::StopReason;
 use virtual_backend::versions::{self, RunVersions};
 
 use super::{Series, plan_text};
@@ -17,6 +19,29 @@ use crate::status_line::StatusLine;
 const VARIATIONS_FOLDER: &str = "variations";
 
 impl Series<'_> {
+    /// A run in virtual time takes root's rights from its process for good, and the variations may need
+    /// them to copy the project. So it gets a process of its own, unless this one must serve it.
+    pub(super) fn execute_saved_failure(&self, plan: RunPlan) -> Result<RunResults, RunError> {
+        if plan.backend.name != virtual_backend::NAME || self.metrics.is_some() || self.foreground.is_some() {
+            return self.execute(plan);
+        }
+        let mut options = vec![format!("--seed={}", plan.seed)];
+        options.extend(self.options.strict.then(|| "--strict".into()));
+        options.extend(self.set.iter().map(|(key, value)| format!("--set={key}={value}")));
+        let mut view = self.view();
+        let must_stop = &mut || self.stop.is_set().then_some(StopReason::Interrupted);
+        let show = &mut |event: &Event| view.show(event);
+        let child = follow_child(&[], self.plan.as_ref(), &options, &self.options.runs, must_stop, show)?;
+        match child.folder {
+            Some(folder) if child.is_finished => {
+                let results = Folder::open(&folder)?.read_json("results.json");
+                results.ok_or_else(|| RunError::History(format!("`{}` has no results", folder.display())))
+            }
+            Some(folder) if self.stop.is_set() => Err(RunError::Interrupted { folder: folder.display().to_string() }),
+            _ => Err(RunError::Unavailable(child.error)),
+        }
+    }
+
     /// Whether a saved failure has passed in a run that is not the saved one.
     pub(super) fn may_have_moved(&self, found_with: &RunVersions, results: &RunResults) -> bool {
         let has_passed = results.exit_code == 0 && results.info.testbed == virtual_backend::NAME && !self.stop.is_set();
