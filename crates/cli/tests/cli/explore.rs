@@ -188,6 +188,7 @@ fn no_fault_hides_a_crash() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test"]
 fn the_search_finds_a_crash_point_and_saves_a_regression_test() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);
