@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import os
 import re
 import resource
@@ -32,6 +33,8 @@ MAX_DATA_BYTES = 6 << 30
 
 # Where a command may write. It is removed before each command, so that a repetition does the same work.
 OUT = "out"
+
+PR_SET_CHILD_SUBREAPER = 36
 
 
 class Failure(Exception):
@@ -65,7 +68,7 @@ class Cost:
 
 
 def run(*command: object, exit_code: int = 0) -> Cost:
-    """The cost includes the children that the command has waited for. The peak is that of the largest process."""
+    """The cost includes all processes that the command has started. The peak is that of the largest."""
     words = [str(word) for word in command]
     require(words[0])
     shutil.rmtree(OUT, ignore_errors=True)
@@ -74,9 +77,13 @@ def run(*command: object, exit_code: int = 0) -> Cost:
     wrappers += ["timeout", "--foreground", "--kill-after=10", str(MAX_WALL_SECONDS)]
     wrappers += ["prlimit", f"--cpu={MAX_CPU_SECONDS}", f"--data={MAX_DATA_BYTES}", "--core=0"]
     require("time")
+    ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+    servers = _children()
     before = _children_cpu_seconds()
     with open("output", "wb") as log:
         status = subprocess.call(wrappers + words, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+    # Spark's JVM ends after its parent, and so becomes our child.
+    orphan_peaks = [os.wait4(orphan, 0)[2].ru_maxrss for orphan in _children() - servers]
     cpu_seconds = _children_cpu_seconds() - before
     output = Path("output").read_text(errors="replace")
     if status != exit_code:
@@ -84,7 +91,7 @@ def run(*command: object, exit_code: int = 0) -> Cost:
         if status == 128 + signal.SIGKILL:
             raise Failure(f"`{name}` was killed after {cpu_seconds:.0f} CPU-seconds")
         raise Failure(f"`{name}` ended with {status} instead of {exit_code}: {excerpt(output)}")
-    peak_kilobytes = int(Path("peak").read_text().split()[-1])
+    peak_kilobytes = max([int(Path("peak").read_text().split()[-1]), *orphan_peaks])
     return Cost(cpu_seconds, peak_kilobytes / 1024, output)
 
 
@@ -148,6 +155,10 @@ def excerpt(output: str) -> str:
 def _is_listening(port: int) -> bool:
     with socket.socket() as probe:
         return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+def _children() -> set[int]:
+    return {int(pid) for pid in Path(f"/proc/self/task/{os.getpid()}/children").read_text().split()}
 
 
 def _children_cpu_seconds() -> float:

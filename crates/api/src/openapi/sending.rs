@@ -73,7 +73,7 @@ impl TestedApp {
 
     fn save_left_behind(&self) {
         if self.client.settings.is_attached {
-            self.record_file.update(|record| record.left_behind = self.left_behind());
+            self.record_file.save_left_behind(&self.left_behind());
         }
     }
 }

@@ -74,7 +74,7 @@ impl ApiSession {
 
     pub fn save_record(&mut self) {
         let record = self.updated_record().clone();
-        self.files.update(|saved| *saved = record);
+        self.files.save(&record);
     }
 
     /// Stores a finding with its evidence, unless its bug is known.

@@ -18,7 +18,8 @@ pub fn shape(path: &str) -> impl Iterator<Item = &str> {
 
 /// Whether a path begins with another, whatever their parameters are called.
 pub fn is_prefix(prefix: &str, path: &str) -> bool {
-    shape(prefix).eq(shape(path).take(shape(prefix).count()))
+    let mut segments = shape(path);
+    shape(prefix).all(|segment| segments.next() == Some(segment))
 }
 
 /// Whether it is the path of one object.

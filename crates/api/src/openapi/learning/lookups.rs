@@ -86,12 +86,12 @@ impl<'e> ObjectSearch<'_, 'e> {
             let Some(path) = address.item_path() else { return false };
             let is_near =
                 *kinship < Kinship::None || (depth > 2 && common_segments(path, &main.endpoint.path) + 2 >= depth);
-            let has_writes = self.map.endpoints.iter().any(|it| it.method != "GET" && is_prefix(path, &it.path));
+            let has_writes = || self.map.endpoints.iter().any(|it| it.method != "GET" && is_prefix(path, &it.path));
             let is_new = !is_prefix(&main.endpoint.path, path) && self.owner(address.endpoint).is_none();
             // Another table may have the same numbers so far.
             let is_safe =
                 objects.has_unique_key(address) || (self.map.policy.is_disposable() && *kinship < Kinship::None);
-            is_near && has_writes && is_new && is_safe
+            is_near && is_new && is_safe && has_writes()
         });
         let mut found: Vec<(ItemAddress<'e>, RequestTemplate)> = Vec::new();
         for guess in guesses.into_iter().take(MAX_GUESSES_OF_ALIASES) {

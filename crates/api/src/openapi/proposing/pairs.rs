@@ -48,20 +48,22 @@ pub(crate) fn names(pair: &[ApiOperation]) -> Vec<String> {
 
 /// For each resource: two updates at once, and an update beside its deletion. They show most bugs.
 pub(crate) fn basic(api: &ApiFile) -> Vec<[ApiOperation; 2]> {
-    let operations = Vec::from_iter(api.usable_operations());
-    let mut resources = Vec::from_iter(api.usable_resources().map(|resource| &resource.name));
-    resources
-        .sort_by_cached_key(|name| std::cmp::Reverse(operations.iter().filter(|it| it.resource == **name).count()));
+    let mut by_resource: BTreeMap<String, Vec<ApiOperation>> = BTreeMap::new();
+    for operation in api.usable_operations() {
+        by_resource.entry(operation.resource.clone()).or_default().push(operation);
+    }
+    let mut resources = Vec::from_iter(api.usable_resources().filter_map(|it| by_resource.get_key_value(&it.name)));
+    resources.sort_by_key(|(_, operations)| std::cmp::Reverse(operations.len()));
     let mut pairs = Vec::new();
-    for resource in resources {
-        let mut updates = Vec::from_iter(operations.iter().filter(|it| it.kind == Update && it.resource == *resource));
+    for (resource, operations) in resources {
+        let mut updates = Vec::from_iter(operations.iter().filter(|it| it.kind == Update));
         // The plainest are the least likely to be refused.
         updates.sort_by_cached_key(|it| (api.is_conditional(it), api.is_rename(it), api.needs(&it.request).len()));
         let Some((&first, others)) = updates.split_first() else { continue };
         let partners = others.iter().copied().filter(|other| other.request.has(ETAG) == first.request.has(ETAG));
         let second = partners.min_by_key(|other| share_a_field(first, other)).unwrap_or(first);
         pairs.push([first.clone(), second.clone()]);
-        pairs.extend(deletion(&operations, resource).map(|deletion| [first.clone(), deletion.clone()]));
+        pairs.extend(deletion(operations, resource).map(|deletion| [first.clone(), deletion.clone()]));
     }
     pairs
 }

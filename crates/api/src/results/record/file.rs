@@ -1,8 +1,10 @@
 //! Writes the record and the other files of the workload into the run folder.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use runner::folder::Folder;
+use serde_json::value::{RawValue, to_raw_value};
 
 use super::ApiRecord;
 use crate::engine::channel::RequestChannel;
@@ -12,7 +14,8 @@ pub(crate) struct RecordFile {
     pub folder: Folder,
     /// A failure to write ends the run.
     channel: RequestChannel,
-    saved: Arc<Mutex<ApiRecord>>,
+    /// The JSON of each field of the record, as it was last saved.
+    saved: Arc<Mutex<BTreeMap<String, Box<RawValue>>>>,
 }
 
 impl RecordFile {
@@ -20,11 +23,17 @@ impl RecordFile {
         RecordFile { folder, channel, saved: Arc::default() }
     }
 
-    /// Changes the record as it was last saved, and saves that.
-    pub fn update(&self, change: impl FnOnce(&mut ApiRecord)) {
-        let mut record = base::thread::lock(&self.saved);
-        change(&mut record);
-        self.write(ApiRecord::FILE, &serde_json::to_string(&*record).expect("plain data"));
+    pub fn save(&self, record: &ApiRecord) {
+        let text = serde_json::to_string(record).expect("plain data");
+        *base::thread::lock(&self.saved) = serde_json::from_str(&text).expect("an object");
+        self.write(ApiRecord::FILE, &text);
+    }
+
+    /// Replaces one field of the saved record. This happens for each new object, so the others are not encoded again.
+    pub fn save_left_behind(&self, objects: &BTreeSet<String>) {
+        let mut fields = base::thread::lock(&self.saved);
+        fields.insert("left_behind".into(), to_raw_value(objects).expect("plain data"));
+        self.write(ApiRecord::FILE, &serde_json::to_string(&*fields).expect("plain data"));
     }
 
     pub fn write(&self, name: &str, text: &str) {
