@@ -9,7 +9,7 @@ use history::{Answer, Datum, ErrorKind, Function, Outcome};
 use plan::secret::{is_secret_name, redact, redact_response, register_fields};
 use run::{Event, PlanSource, RunError, RunRequest};
 use runner::folder::{create_runs_subfolder, log_tail, shell_word, short_path};
-use runner::trial::{Exchange, Transfer, Trial};
+use runner::trial::{CallTrial, Exchange, Transfer, Trial, TriedCall};
 use workload::custom;
 use workload::scenario::POLL_PENDING;
 
@@ -42,6 +42,7 @@ pub fn command(plan: &str, set: &[Setting], runs: &Path) -> CliResult {
     if let Some(Ok(lines)) = &trial.script {
         println!("\n{}", Vec::from_iter(lines.iter().map(|line| printable(line))).join("\n"));
     }
+    show_probes_and_actions(&trial);
     for problem in &trial.problems {
         println!("\n{} {}", problem.node, problem.text);
         problem.evidence.iter().for_each(|line| println!("  {}", printable(line)));
@@ -61,6 +62,9 @@ pub fn command(plan: &str, set: &[Setting], runs: &Path) -> CliResult {
     }
     let result = match trial.script {
         Some(_) => "the plan is ready for a run".into(),
+        None if trial.calls.iter().any(|call| call.error.is_some()) => {
+            "every operation was answered, but not every action or read of a replica has worked".into()
+        }
         None if trial.untried_steps.is_empty() => format!("every operation was answered{agreement}"),
         None => "every operation was answered, but not every step was sent".into(),
     };
@@ -82,8 +86,46 @@ fn objection(trial: &Trial) -> Option<String> {
         Some(Err(why)) => Some(format!("{NOT_READY}: {why}")),
         Some(Ok(_)) => has_crash.then(|| format!("a node has ended; {logs}")),
         None if trial.exchanges.is_empty() => Some(format!("no operation was sent, so nothing was tried; {logs}")),
-        None => (failed > 0 || has_crash)
-            .then(|| format!("{failed} of {} operations failed; {logs}", trial.exchanges.len())),
+        None if failed > 0 || has_crash => {
+            Some(format!("{failed} of {} operations failed; {logs}", trial.exchanges.len()))
+        }
+        None => broken_probe(trial).map(|why| format!("{NOT_READY}: {why}")),
+    }
+}
+
+/// A probe that works on no node. Single nodes may need more time, and an action may need a special occasion.
+fn broken_probe(trial: &Trial) -> Option<String> {
+    if trial.leaders.as_ref().is_some_and(Vec::is_empty) {
+        return Some("no node has passed `system.leader`".into());
+    }
+    [TriedCall::Replica, TriedCall::ReplicaLog].iter().find_map(|kind| {
+        let mut calls = trial.calls.iter().filter(|it| it.call == *kind).peekable();
+        let has_always_failed = calls.peek().is_some() && calls.all(|call| call.error.is_some());
+        has_always_failed.then(|| format!("{} has failed on every node", call_name(kind)))
+    })
+}
+
+fn show_probes_and_actions(trial: &Trial) {
+    let leaders = trial.leaders.iter().map(|leaders| match &leaders[..] {
+        [] => "leader: none".into(),
+        [leader] => format!("leader: {leader}"),
+        several => format!("warning: {} all claim to lead, so no fault can aim at the leader", several.join(", ")),
+    });
+    let describe = |CallTrial { call, node, error }: &CallTrial| match error {
+        None => format!("{} works on {node}", call_name(call)),
+        Some(error) => format!("warning: {} has failed on {node}: {error}", call_name(call)),
+    };
+    let lines = Vec::from_iter(leaders.chain(trial.calls.iter().map(describe)).map(|line| printable(&line)));
+    if !lines.is_empty() {
+        println!("\n{}", lines.join("\n"));
+    }
+}
+
+fn call_name(call: &TriedCall) -> String {
+    match call {
+        TriedCall::Replica => "`system.replica`".into(),
+        TriedCall::ReplicaLog => "`system.replica.log`".into(),
+        TriedCall::Action(name) => format!("the action `{name}`"),
     }
 }
 

@@ -56,6 +56,12 @@ const ETCD: Section = Section {
     fields: &[
         field("heartbeat", "duration", "`\"50ms\"`", "`--heartbeat-interval`"),
         field("election_timeout", "duration", "`\"500ms\"`", "`--election-timeout`"),
+        field(
+            "members",
+            "number",
+            "all, and they never change",
+            "how many of the nodes are [members](../guides/clusters.md#change-the-members) at the start; it needs `bash` and `curl`",
+        ),
         SERIALIZABLE_READS,
         API,
         field("arguments", "list of texts", "none", "further arguments of every node"),
@@ -135,8 +141,9 @@ impl Etcd {
         info.settle = Duration::from_secs(4);
         info.reports_leader = true;
         info.supports_upgrade = true;
-        // To replace a member, the others must be a majority.
-        info.needs_every_disk = info.nodes < 3;
+        info.read_members(table);
+        // To repair a member, the others must be a majority, and no operator may change them meanwhile.
+        info.needs_every_disk = info.nodes < 3 || info.members.is_some();
         let etcd = Arc::new(Etcd {
             info,
             heartbeat: table.or_declared(ETCD.fields, "heartbeat"),
@@ -160,21 +167,20 @@ impl Etcd {
         format!("http://{}", site.address(node, "peer"))
     }
 
-    /// Wraps a node's start command, so that it replaces its member if its data folder is empty.
-    fn as_replacement(&self, start: NodeSpec, node: NodeId, site: &Site) -> NodeSpec {
+    /// Wraps a node's start command in a script, which gets the node's data folder, its peer URL and the other nodes.
+    fn wrapped(&self, start: NodeSpec, script: &str, node: NodeId, site: &Site) -> NodeSpec {
         let others = NodeId::all(self.info.nodes).filter(|other| *other != node);
         let others = Vec::from_iter(others.map(|other| site.address(other, CLIENT_PORT).to_string()));
         let mut args = vec![
             "-c".to_string(),
-            include_str!("etcd/replace_member.sh").to_string(),
-            "replace-member".to_string(),
+            [include_str!("etcd/joining.sh"), script].concat(),
+            "etcd-member".to_string(),
             site.node_folder(node).join("data").display().to_string(),
             self.peer_url(node, site),
             others.join(" "),
             start.program.display().to_string(),
         ];
         args.extend(start.args);
-        args.push("--initial-cluster-state=existing".into());
         NodeSpec { program: "/bin/bash".into(), args, ..start }
     }
 }
@@ -201,7 +207,7 @@ impl Deployment for Etcd {
         let client = format!("http://{}", site.address(node, CLIENT_PORT));
         let peer = self.peer_url(node, site);
         let member = |node| format!("{node}={}", self.peer_url(node, site));
-        let cluster = NodeId::all(self.info.nodes).map(member).collect::<Vec<_>>().join(",");
+        let cluster = NodeId::all(self.info.first_members()).map(member).collect::<Vec<_>>().join(",");
         let folder = site.node_folder(node);
         let data = folder.join("data").display().to_string();
         let mut arguments: Vec<String> = [
@@ -232,8 +238,12 @@ impl Deployment for Etcd {
         if let Some(bin) = &context.bin {
             start.program = find_program(bin).unwrap_or_else(|| bin.into());
         }
-        if context.was_wiped && !self.info.needs_every_disk {
-            start = self.as_replacement(start, node, site);
+        if self.info.members.is_some() {
+            let is_spare = node.index() >= self.info.first_members();
+            let script = format!("name={node} is_spare={is_spare}\n{}", include_str!("etcd/changing_member.sh"));
+            start = self.wrapped(start, &script, node, site);
+        } else if context.was_wiped && !self.info.needs_every_disk {
+            start = self.wrapped(start, include_str!("etcd/replace_member.sh"), node, site);
         }
         vec![NodeProgram::only(start)]
     }

@@ -76,6 +76,11 @@ pub trait FaultEffect: fmt::Debug + fmt::Display + Send + Sync {
         None
     }
 
+    /// Set if it changes the members of the cluster. Its actions only name its targets.
+    fn member_change(&self) -> Option<crate::MemberChange> {
+        None
+    }
+
     /// Set if commands of the plan inject and heal it, instead of its actions.
     fn commands(&self) -> Option<&crate::CommandFault> {
         None
@@ -102,6 +107,11 @@ impl FaultSpec {
     /// A fault that begins at a fixed time.
     pub fn new(kind: &'static FaultKind, effect: Arc<dyn FaultEffect>, target: FaultTarget) -> FaultSpec {
         FaultSpec { kind, effect, target, trigger: None, seed: None, optional: false, spared: Vec::new() }
+    }
+
+    /// Lets it hit these nodes only if its target names them.
+    pub fn spare(&mut self, nodes: impl Iterator<Item = NodeId>) {
+        self.spared.extend(nodes);
     }
 
     /// The name of its kind in the plan.

@@ -67,6 +67,7 @@ pub use kinds::kill_process::KILL_PROCESS;
 pub use kinds::lie::{Byzantine, LIE};
 pub use kinds::loss::{LOSS, Loss};
 pub use kinds::lost_reply::LOST_REPLY;
+pub use kinds::members::{MEMBERS, MemberChange};
 pub use kinds::new_address::NEW_ADDRESS;
 pub use kinds::operator_action::{ACTION, OperatorAction};
 pub use kinds::partition::{ISOLATE, PARTITION, Partition, PartitionShape};

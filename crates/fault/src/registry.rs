@@ -44,6 +44,7 @@ pub static FAULTS: &[&FaultKind] = &[
     &crate::EVICT,
     &crate::ROLLOUT,
     &crate::SCALE,
+    &crate::MEMBERS,
 ];
 
 /// A kind of fault: its documentation, and how to read its options from a plan.

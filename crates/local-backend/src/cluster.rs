@@ -17,12 +17,14 @@ use runner::record::LeaderRecord;
 use runner::startup::NotReady;
 use runner::{
     ByzantineFaults, ByzantineNodes, Cluster, CommandHost, FaultEvidence, FaultMechanisms, FlowFaults, FlowNetwork,
-    HealResult, PacketTraffic, ResolvedFault, Restartable, ScrapeResult, ScrapeSender, Traffic, Unsupported,
-    describe_byzantine,
+    HealResult, MemberCaller, PacketTraffic, ResolvedFault, Restartable, ScrapeResult, ScrapeSender, Traffic,
+    Unsupported, describe_byzantine,
 };
 use sut::System;
+use sut::{MemberStep, NodeCall};
 
 use crate::actions::Actions;
+use crate::call_thread::CallThread;
 use crate::command_faults::CommandFaults;
 use crate::commands::ChildCommands;
 use crate::dns::DnsFaults;
@@ -46,6 +48,7 @@ pub(crate) struct LocalCluster<'a> {
     pub(crate) readiness: BTreeMap<NodeId, PendingReadiness>,
     /// The pending scrapes of the nodes' metrics.
     pub(crate) scrapes: BTreeMap<NodeId, JoinHandle<ScrapeResult>>,
+    pub(crate) member_call: Option<CallThread>,
     pub(crate) mechanisms: FaultMechanisms<Self>,
     pub(crate) commands: ChildCommands,
     /// How often faults have started each node again.
@@ -114,6 +117,10 @@ impl Cluster for LocalCluster<'_> {
     }
 
     fn as_restartable(&mut self) -> Option<&mut dyn Restartable> {
+        Some(self)
+    }
+
+    fn as_member_caller(&mut self) -> Option<&mut dyn MemberCaller> {
         Some(self)
     }
 
@@ -189,6 +196,17 @@ impl Restartable for LocalCluster<'_> {
 
     fn own_exit(&mut self, node: NodeId) -> Option<NodeExit> {
         if self.leaders.is_down(node) { None } else { self.deployed.node_exit(node) }
+    }
+}
+
+impl MemberCaller for LocalCluster<'_> {
+    fn begin_member_call(&mut self, step: MemberStep) {
+        let call = self.system.change_member(step, self.deployed.site());
+        self.member_call = Some(CallThread::start(call, NodeCall::TIMEOUT, self.deployed));
+    }
+
+    fn poll_member_call(&mut self) -> Option<Result<String, String>> {
+        self.member_call.take_if(|call| call.is_finished()).map(CallThread::finish)
     }
 }
 

@@ -22,6 +22,7 @@ mod actions;
 mod activity;
 mod admin;
 mod assertion_terminals;
+mod call_thread;
 mod cluster;
 mod command_faults;
 mod commands;

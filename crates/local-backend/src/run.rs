@@ -129,6 +129,7 @@ pub fn run_nodes(
     let outcome = shared.run_phases(options, agents, phases, scheduler, online_checker, journal);
     deployed.finish();
     journal.metrics.gauges = leaders.gauges();
+    journal.metrics.leader_overlaps = leaders.overlaps();
     journal.nodes_ended(shared.findings());
     let site = deployed.site();
     let failures = match system.fixture.service.as_ref().zip(deployed.as_services()) {
@@ -346,6 +347,7 @@ impl LocalRun<'_> {
             byzantine: BTreeMap::new(),
             readiness: BTreeMap::new(),
             scrapes: BTreeMap::new(),
+            member_call: None,
             mechanisms: crate::cluster::mechanisms(),
             commands: ChildCommands::new(self.foreground.clone()),
             restarts: BTreeMap::new(),

@@ -171,6 +171,11 @@ impl Stages for LocalStages<'_> {
         Ok(self.system.read_replica(node, self.deployed.site()).map(|call| call.run(&mut || self.control.is_stopped())))
     }
 
+    fn run_action(&mut self, name: &str, node: NodeId) -> Result<Option<Result<String, String>>, RunError> {
+        let call = self.system.action(name, node, self.deployed.site()).ok();
+        Ok(call.map(|call| call.run(&mut || self.control.is_stopped())))
+    }
+
     fn read_replica_log(&mut self, node: NodeId) -> Result<Option<Result<String, String>>, RunError> {
         let call = self.system.read_replica_log(node, self.deployed.site());
         Ok(call.map(|call| call.run(&mut || self.control.is_stopped())))

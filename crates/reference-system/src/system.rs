@@ -51,6 +51,7 @@ impl ReferenceProtocol {
         }
         let launch = Launch::Processes { ports: vec![PortSpec::peer(CLIENT_PORT)], relayed: true };
         let mut info = DeploymentInfo::new(self.name, nodes, launch);
+        info.members = parameters.get("members").and_then(|count| count.parse().ok());
         info.reports_leader = true;
         info.supports_byzantine = true;
         info.reviews_logs = self.hooks.is_some();

@@ -49,8 +49,8 @@ pub use self::plan::{
 };
 pub use backend::fault_support::{Unsupported, leave_out};
 pub use backend::interface::{
-    Backend, Cluster, EventSource, FaultEvidence, HealResult, PacketTraffic, ReplicaReader, ResolvedFault, Restartable,
-    Stages, Traffic, describe_byzantine,
+    Backend, Cluster, EventSource, FaultEvidence, HealResult, MemberCaller, PacketTraffic, ReplicaReader,
+    ResolvedFault, Restartable, Stages, Traffic, describe_byzantine,
 };
 pub use backend::journal::{Journal, tick_event};
 pub use backend::leader::LeaderTracker;

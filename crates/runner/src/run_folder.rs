@@ -18,6 +18,7 @@ pub(crate) mod error_response;
 pub(crate) mod event;
 pub(crate) mod fault_facts;
 pub mod folder;
+pub(crate) mod members;
 pub(crate) mod move_record;
 pub(crate) mod node_text;
 pub(crate) mod origin;

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use base::{ByzantineModes, NodeId, Seed};
+use base::{ByzantineModes, NodeId, NodeSet, Seed};
 
 use crate::init_output::InitOutput;
 use crate::layout::{Layout, PortSpec};
@@ -198,6 +198,11 @@ pub trait Administration {
     /// The call that carries out an action on a node; `None` if that node has no such action.
     fn action(&self, name: &str, node: NodeId, site: &Site) -> Option<NodeCall>;
 
+    /// The call that lets a node join or leave. `None` if the system's own client changes its members, if anything does.
+    fn change_member(&self, _step: MemberStep, _site: &Site) -> Option<NodeCall> {
+        None
+    }
+
     /// The call that lists a node's own copy of the data, with a key and its value on each line.
     /// `None` if the node is no replica.
     fn read_replica(&self, node: NodeId, site: &Site) -> Option<NodeCall>;
@@ -208,6 +213,17 @@ pub trait Administration {
     }
 }
 
+/// One node joins or leaves the cluster. The step may have been done already.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MemberStep {
+    /// The node.
+    pub node: NodeId,
+    /// Whether it joins.
+    pub joins: bool,
+    /// Another member, which can be asked to make the change.
+    pub contact: NodeId,
+}
+
 /// The properties of a deployment that do not depend on the backend.
 #[derive(Clone, Debug)]
 pub struct DeploymentInfo {
@@ -215,6 +231,8 @@ pub struct DeploymentInfo {
     pub name: String,
     /// How many servers it has.
     pub nodes: usize,
+    /// If its members can change: how many of the first nodes are members at the start. The others run too.
+    pub members: Option<usize>,
     /// Whether the backend starts them.
     pub launch: Launch,
     /// The account that nodes run as when root runs assize.
@@ -265,6 +283,7 @@ impl DeploymentInfo {
         DeploymentInfo {
             name: name.to_string(),
             nodes,
+            members: None,
             launch,
             user: None,
             start_timeout: Duration::from_secs(20),
@@ -291,6 +310,25 @@ impl DeploymentInfo {
     /// The placeholder `{build}` with its value, if the plan has a build.
     pub fn build_placeholder(&self) -> Option<(&'static str, String)> {
         Some(("{build}", self.build_folder.get()?.display().to_string()))
+    }
+
+    /// How many nodes are members at the start. They are the first ones.
+    pub fn first_members(&self) -> usize {
+        self.members.unwrap_or(self.nodes)
+    }
+
+    /// Reads `members` of `[system]`, once the number of nodes is known. Errors are reported to the table.
+    pub fn read_members(&mut self, system: &plan::Table<'_>) {
+        self.members = system.get("members");
+        if self.members.is_some_and(|members| !(1..=self.nodes).contains(&members)) {
+            let help = format!("write 1 to {}, or raise `system.nodes`", self.nodes);
+            system.error("members", "`system.members` does not fit the number of nodes", help);
+            self.members = None;
+        } else if self.members.is_some() && self.nodes > NodeSet::LIMIT {
+            let message = format!("members can change among at most {} nodes", NodeSet::LIMIT);
+            system.error("members", message, "take it out, or lower `system.nodes`");
+            self.members = None;
+        }
     }
 
     /// How many nodes clients send to. They are the first ones.

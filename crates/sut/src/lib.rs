@@ -27,6 +27,7 @@ mod further_host;
 mod init_output;
 mod layout;
 mod links;
+mod log_probe;
 pub mod log_scan;
 pub mod memo;
 mod node_call;
@@ -47,8 +48,8 @@ pub mod tls;
 pub mod words;
 
 pub use deployment::{
-    Administration, CLIENT_PORT, Deployment, DeploymentInfo, Instrumentation, Launch, Lifecycle, MissingDependency,
-    Role, Site, find_program,
+    Administration, CLIENT_PORT, Deployment, DeploymentInfo, Instrumentation, Launch, Lifecycle, MemberStep,
+    MissingDependency, Role, Site, find_program,
 };
 pub use driver::{
     ClientCertificate, ClientPrograms, ClientTls, Driver, DriverProperties, MakeProgram, ModelCommand, Servers,
@@ -60,6 +61,7 @@ pub use further_host::FurtherHost;
 pub use init_output::{InitOutput, find_init_value};
 pub use layout::{Layout, NodeAddress, PortSpec};
 pub use links::LinkCounters;
+pub use log_probe::LogProbe;
 pub use node_call::NodeCall;
 pub use node_start::{NodeProgram, NodeSetup, NodeSpec, StartContext};
 pub use probe::{

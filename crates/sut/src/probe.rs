@@ -7,6 +7,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
+use crate::log_probe::LogProbe;
 use crate::shell_runner::{ShellOutput, run_shell};
 
 /// One request to a node on a connection of its own, and the parser of its response. It does no
@@ -106,6 +107,8 @@ pub enum ReadinessProbe {
     Request(Probe<()>),
     /// This shell command succeeds.
     Command(String),
+    /// The node has logged this since its start.
+    Log(LogProbe),
     /// Each of these succeeds.
     All(Vec<ReadinessProbe>),
 }
@@ -130,6 +133,7 @@ impl ReadinessProbe {
         match self {
             ReadinessProbe::Request(probe) => probe.send(),
             ReadinessProbe::Command(line) => run_command(line, limit).map(drop),
+            ReadinessProbe::Log(probe) => probe.check_from(0),
             ReadinessProbe::All(probes) => probes.iter().try_for_each(|probe| probe.run_within(limit)),
         }
     }

@@ -10,7 +10,7 @@ use plan::{Document, Table};
 use proto::client::Client;
 use proto::padding::Padding;
 
-use crate::deployment::{Deployment, DeploymentInfo, Instrumentation, Lifecycle, MissingDependency, Site};
+use crate::deployment::{Deployment, DeploymentInfo, Instrumentation, Lifecycle, MemberStep, MissingDependency, Site};
 use crate::driver::{ClientPrograms, ClientTls, Driver, DriverProperties, MakeProgram, Servers, TlsSettings};
 use crate::fixture::Fixture;
 use crate::further_host::FurtherHost;
@@ -76,6 +76,17 @@ impl System {
     pub fn action(&self, name: &str, node: NodeId, site: &Site) -> Result<NodeCall, String> {
         let call = self.deployment.as_administered().and_then(|nodes| nodes.action(name, node, site));
         call.ok_or_else(|| "it cannot be sent to this node".into())
+    }
+
+    /// The call that lets a node join or leave.
+    ///
+    /// # Errors
+    /// If the system has none.
+    pub fn change_member(&self, step: MemberStep, site: &Site) -> Result<NodeCall, String> {
+        let call = self.deployment.as_administered().and_then(|nodes| nodes.change_member(step, site));
+        call.ok_or_else(|| {
+            format!("`system.{}` cannot be sent to {}", if step.joins { "join" } else { "leave" }, step.node)
+        })
     }
 
     /// The call that lists a node's own copy of the data; `None` if the node is no replica.

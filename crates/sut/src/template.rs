@@ -172,6 +172,7 @@ fn members(group: &str, info: &DeploymentInfo, node: NodeId) -> Result<impl Iter
     let range = match info.roles.iter().find(|role| role.name == group) {
         Some(role) => role.nodes.clone(),
         None if matches!(group, "all" | "others") => 0..info.nodes,
+        None if group == "members" => 0..info.first_members(),
         None => {
             let roles = info.roles.iter().map(|role| role.name.as_str()).filter(|name| !name.is_empty());
             return Err(unknown("group of nodes", group, ["all", "others"].into_iter().chain(roles)));

@@ -17,7 +17,7 @@ use report::{EvidenceLine, Finding, FindingKind};
 use runner::calls::CallLog;
 use runner::leader::{self, LeaderTracker};
 use runner::logs::NodeExit;
-use runner::record::LeaderRecord;
+use runner::record::{LeaderOverlap, LeaderRecord};
 use runner::startup::{NotReady, StartHistory};
 use runner::{
     Cluster, EventSource, FaultEvidence, FaultMechanisms, HealResult, PacketTraffic, ResolvedFault, Restartable,
@@ -42,6 +42,7 @@ mod failing_disk;
 mod flows;
 mod hold;
 mod kill_process;
+mod members;
 mod new_address;
 pub(crate) mod power_cut;
 mod programs;
@@ -64,6 +65,7 @@ pub(crate) struct VirtualCluster<'a> {
     /// The pending scrapes of the nodes' metrics.
     scrapes: BTreeMap<NodeId, PendingProbe<Vec<ScrapedValue>>>,
     replica_reads: Vec<(NodeId, PendingCall)>,
+    member_call: Option<PendingCall>,
     leaders: LeaderTracker,
     /// The pending leader probes of this round.
     probes: Vec<(NodeId, PendingProbe<NodeStatus>)>,
@@ -135,6 +137,7 @@ impl<'a> VirtualCluster<'a> {
             readiness: BTreeMap::new(),
             scrapes: BTreeMap::new(),
             replica_reads: Vec::new(),
+            member_call: None,
             leaders: LeaderTracker::default(),
             probes: Vec::new(),
             commands: Vec::new(),
@@ -271,6 +274,11 @@ impl<'a> VirtualCluster<'a> {
             }
             false
         });
+    }
+
+    /// The times with several leaders.
+    pub(crate) fn leader_overlaps(&self) -> Vec<LeaderOverlap> {
+        self.leaders.overlaps()
     }
 
     /// The latest gauges of each node.
@@ -526,6 +534,10 @@ impl Cluster for VirtualCluster<'_> {
     }
 
     fn as_command_host(&mut self) -> Option<&mut dyn runner::CommandHost> {
+        Some(self)
+    }
+
+    fn as_member_caller(&mut self) -> Option<&mut dyn runner::MemberCaller> {
         Some(self)
     }
 

@@ -357,6 +357,7 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
         self.journal.set_now(self.nodes.now());
         let notes = self.nodes.supervised(|supervisor, world| supervisor.notes(world)).unwrap_or_default();
         let _ = notes.into_iter().try_for_each(|note| self.journal.note(note));
+        self.journal.metrics.leader_overlaps = self.nodes.leader_overlaps();
         self.journal.nodes_ended(self.nodes.findings());
         if let Some((traffic, world)) = self.traffic.as_ref().zip(self.shared.borrow().world.world()) {
             let _ = self.journal.folder().write_json(runner::record::IDLE_NODES_FILE, &traffic.idle_services(world));

@@ -121,6 +121,10 @@ impl PendingReadiness {
                         Err(error) => return Some(Err(failure(tracer::setup_hint(&error)))),
                     }
                 }
+                Some(ReadinessProbe::Log(probe)) => match cluster.check_log(self.node, probe) {
+                    Ok(()) => None,
+                    Err(error) => return Some(Err(failure(error.to_string()))),
+                },
                 Some(ReadinessProbe::All(all)) => {
                     parts.extend(all.into_iter().rev());
                     None

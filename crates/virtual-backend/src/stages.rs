@@ -10,7 +10,7 @@ use history::{Answer, Phase, Recorder};
 use load::{Control, Engine, Stage};
 use runner::startup::NotReady;
 use runner::{Cluster as _, EndRecord, POLL_INTERVAL, Stages};
-use sut::RunError;
+use sut::{NodeCall, RunError, Site, System};
 
 use crate::cost::CostPart;
 use crate::early_end::EndReason;
@@ -29,7 +29,17 @@ pub(crate) struct VirtualStages<'s, 'a, 'j> {
     pub(crate) settings: &'s crate::VirtualSettings,
 }
 
+/// `None` if the system has no such call. A call that has failed is the inner `Err`.
+type CallResult = Result<Option<Result<String, String>>, RunError>;
+
 impl VirtualStages<'_, '_, '_> {
+    fn call(&mut self, choose: &dyn Fn(&System, &Site) -> Option<NodeCall>) -> CallResult {
+        let run_state = &mut *self.run_state.borrow_mut();
+        let Some(call) = choose(run_state.nodes.system, run_state.nodes.site) else { return Ok(None) };
+        let mut call = PendingCall::new(&run_state.nodes, call);
+        run_state.wait_for(|nodes| call.poll(nodes)).map(Some)
+    }
+
     /// Closes the recorder.
     pub(crate) fn finish(self) -> Result<(), RunError> {
         let finished = self.engine.finish().map_or(Ok(0), Recorder::finish);
@@ -159,18 +169,16 @@ impl Stages for VirtualStages<'_, '_, '_> {
         if self.settling { run_state.settle(end) } else { run_state.advance(end, false) }
     }
 
-    fn read_replica(&mut self, node: NodeId) -> Result<Option<Result<String, String>>, RunError> {
-        let run_state = &mut *self.run_state.borrow_mut();
-        let Some(call) = run_state.nodes.system.read_replica(node, run_state.nodes.site) else { return Ok(None) };
-        let mut call = PendingCall::new(&run_state.nodes, call);
-        run_state.wait_for(|nodes| call.poll(nodes)).map(Some)
+    fn read_replica(&mut self, node: NodeId) -> CallResult {
+        self.call(&|system, site| system.read_replica(node, site))
     }
 
-    fn read_replica_log(&mut self, node: NodeId) -> Result<Option<Result<String, String>>, RunError> {
-        let run_state = &mut *self.run_state.borrow_mut();
-        let Some(call) = run_state.nodes.system.read_replica_log(node, run_state.nodes.site) else { return Ok(None) };
-        let mut call = PendingCall::new(&run_state.nodes, call);
-        run_state.wait_for(|nodes| call.poll(nodes)).map(Some)
+    fn read_replica_log(&mut self, node: NodeId) -> CallResult {
+        self.call(&|system, site| system.read_replica_log(node, site))
+    }
+
+    fn run_action(&mut self, name: &str, node: NodeId) -> CallResult {
+        self.call(&|system, site| system.action(name, node, site).ok())
     }
 
     fn is_stopped(&self) -> bool {

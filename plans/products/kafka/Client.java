@@ -331,7 +331,7 @@ public final class Client {
         private KafkaConsumer<byte[], byte[]> consumer;
         /** It reads from given offsets. */
         private KafkaConsumer<byte[], byte[]> reader;
-        /** Of the current operation: the bytes of a record, and the broker that has served it. */
+        /** Of the current operation: the bytes of a record, and the broker that it has gone to. */
         private int recordSize;
         private int peer = -1;
 
@@ -423,6 +423,8 @@ public final class Client {
                 }
                 futures.add(future);
             }
+            // The metadata is at hand now. If the send fails, it counts for this broker.
+            peer = settings.leaderOf(partition, sender.partitionsFor(partition.topic()));
             var json = new StringBuilder();
             var results = futures.iterator();
             for (JsonNode step : steps) {
@@ -431,6 +433,7 @@ public final class Client {
                 json.append(stored.hasOffset() ? stored.offset() : "null");
                 json.append(',').append(step.get(2).asLong()).append("]]");
             }
+            // The library may have retried with a new leader.
             peer = settings.leaderOf(partition, sender.partitionsFor(partition.topic()));
             return json.toString();
         }

@@ -547,6 +547,18 @@ fn a_lock_has_one_holder_and_growing_tokens() {
 }
 
 #[test]
+fn a_record_in_the_wrong_log_names_the_log_that_it_was_sent_to() {
+    let explanation = explained(
+        "kafka",
+        "0 invoke send [[:send x 1]]
+         0 ok send [[:send x [0 1]]]
+         1 invoke poll [[:poll]]
+         1 ok poll [[:poll {y [[0 1]]}]]",
+    );
+    assert!(explanation.contains("1 was polled from log y, but it was acknowledged for log x"), "{explanation}");
+}
+
+#[test]
 fn a_log_loses_nothing_and_says_one_thing() {
     expect![[r#"
         invalid

@@ -61,8 +61,9 @@ fn every_fault_means_the_same_on_every_testbed() {
 fn every_kind_has_a_row_and_every_testbed_a_column() {
     // Kubernetes decides itself when a node comes back, so it has tests of its own, and so have its faults.
     let of_kubernetes = [&fault::DELETE_POD, &fault::EVICT, &fault::ROLLOUT, &fault::SCALE].map(|kind| kind.name);
-    let kinds =
-        fault::FAULTS.iter().map(|kind| kind.name).filter(|name| !of_kubernetes.contains(name)).chain(["command"]);
+    // What a change of members does is up to the system.
+    let has_row = |name: &&str| !of_kubernetes.contains(name) && *name != fault::MEMBERS.name;
+    let kinds = fault::FAULTS.iter().map(|kind| kind.name).filter(has_row).chain(["command"]);
     assert_eq!(BTreeSet::from_iter(ROWS.iter().map(|row| row.kind)), kinds.collect());
     let testbeds = run::REGISTRY
         .listed_backends()

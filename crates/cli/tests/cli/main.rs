@@ -85,6 +85,7 @@ mod network;
 mod nothing_dropped;
 mod online;
 mod openapi;
+mod operators;
 mod other_callers;
 mod outside_hosts;
 mod own_models;

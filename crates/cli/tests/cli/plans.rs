@@ -38,6 +38,7 @@ const RUN_BY: &[(&str, fn())] = &[
     ("etcd-pause", etcd_survives_a_pause_or_is_caught),
     ("etcd-serializable", etcd_with_serializable_reads_is_invalid),
     ("etcd-regions", etcd_in_three_regions_needs_a_round_trip_to_a_majority),
+    ("etcd-members", etcd_stays_valid_while_its_members_change),
     ("soak", a_soak_shows_what_each_node_takes),
     ("stress", a_stress_test_says_what_remains),
     ("spike", a_spike_is_distinguished_from_even_load),
@@ -255,6 +256,16 @@ fn gossip_is_valid() {
 #[test]
 fn gossip_without_anti_entropy_is_invalid() {
     assert_invalid("gossip-rumours-only", &[SIMULATED, "phases.warmup=0s"]);
+}
+
+#[test]
+#[ignore = "needs etcd: cargo xtask test"]
+fn etcd_stays_valid_while_its_members_change() {
+    testkit::require!(virtual time);
+    testkit::require!(&["etcd", "curl"]);
+    let set = ["testbed=virtual", "load.rate=10/s", "client.processes=5"];
+    let output = Bench::new().assize(&with_settings(&["run", "etcd-members", "--seed=1"], &set)).expect(0);
+    assert_eq!(output.out.matches("admin operation members").count(), 3, "{}", output.out);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use base::NodeId;
 use plan::Table;
 use sut::outside::{AllowedHosts, OutsideStore};
 use sut::{
-    Administration, CLIENT_PORT, Deployment, DeploymentInfo, DriverKind, Launch, LeaderProbe, Lifecycle,
+    Administration, CLIENT_PORT, Deployment, DeploymentInfo, DriverKind, Launch, LeaderProbe, Lifecycle, MemberStep,
     MissingDependency, NodeCall, NodeProgram, NodeSetup, NodeSpec, NodeTemplates, PortSpec, ReadinessProbe, Servers,
     Site, StartContext, System, shell,
 };
@@ -28,6 +28,9 @@ struct CommandSystem {
     /// The settings of each role of `info`.
     roles: Vec<NodeSettings>,
     init: Option<String>,
+    /// The commands by which a node joins and leaves.
+    join: Option<String>,
+    leave: Option<String>,
     software: Software,
     tls: Option<TlsFiles>,
 }
@@ -46,11 +49,13 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
     info.start_timeout = system.or_declared(COMMAND.fields, "start_limit");
     info.settle = system.or_declared(COMMAND.fields, "settle");
     info.starts_sequentially = system.choice("start_order", &[("parallel", false), ("sequential", true)]) == Some(true);
-    let init = system.unexpanded().get("init");
+    info.read_members(system);
+    let [init, join, leave] = ["init", "join", "leave"].map(|key| system.unexpanded().get(key));
     let software = Software::from_plan(system);
     let files: Vec<&str> = roles.iter().flat_map(|role| &role.files).map(|(_, text)| text.as_str()).collect();
     let tls = TlsFiles::from_plan(system, client, &files);
-    let deployment = CommandSystem { info, bin, roles, init, software, tls };
+    let deployment = CommandSystem { info, bin, roles, init, join, leave, software, tls };
+    deployment.check_members(system);
     deployment.check_bin(system);
     deployment.check_start(system, client);
     let driver = crate::command::read_driver(system, client, drivers, false);
@@ -112,8 +117,25 @@ impl CommandSystem {
             settings.check_templates(system, &table, &self.info, NodeId(role.nodes.start as u16));
             settings.probes.check_ports(&table, &ports, uses_tls);
         }
-        if let Some(Err(error)) = self.init.as_ref().map(|init| NodeTemplates::check(init, &self.info, NodeId(0))) {
-            system.error("init", error.message, error.help);
+        for (key, command) in [("init", &self.init), ("join", &self.join), ("leave", &self.leave)] {
+            if let Some(Err(error)) = command.as_ref().map(|it| NodeTemplates::check(it, &self.info, NodeId(0))) {
+                system.error(key, error.message, error.help);
+            }
+        }
+    }
+
+    fn check_members(&self, system: &Table<'_>) {
+        let keys = ["members", "join", "leave"];
+        let (written, missing): (Vec<_>, Vec<_>) = keys.into_iter().partition(|key| system.keys().contains(key));
+        if let (Some(written), Some(missing)) = (written.first(), missing.first()) {
+            let help = "to change the members, write `members`, `join` and `leave`";
+            system.error(written, format!("`system.{written}` needs `system.{missing}`"), help);
+        } else if self.info.members.is_some() && self.roles.len() > 1 {
+            system.error(
+                "members",
+                "only the members of a cluster without roles can change",
+                "take out `roles` or `members`",
+            );
         }
     }
 
@@ -238,6 +260,12 @@ impl Administration for CommandSystem {
 
     fn action(&self, name: &str, node: NodeId, site: &Site) -> Option<NodeCall> {
         self.call(Some(name), node, site)
+    }
+
+    fn change_member(&self, step: MemberStep, site: &Site) -> Option<NodeCall> {
+        let command = if step.joins { &self.join } else { &self.leave };
+        let command = command.as_ref()?.replace("{member}", &format!("{{n{}.addr}}", step.contact.index() + 1));
+        Some(NodeCall::Command(self.fill(&format!("set -e; {command}"), step.node, site, None)))
     }
 
     fn read_replica(&self, node: NodeId, site: &Site) -> Option<NodeCall> {

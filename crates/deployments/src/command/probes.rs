@@ -9,7 +9,7 @@ use base::NodeId;
 use drivers::http::ResponseMatch;
 use plan::Table;
 use plan::escape::Escape;
-use sut::{CLIENT_PORT, LeaderProbe, NodeCall, NodeStatus, NodeTemplates, Probe, ReadinessProbe, Servers};
+use sut::{CLIENT_PORT, LeaderProbe, LogProbe, NodeCall, NodeStatus, NodeTemplates, Probe, ReadinessProbe, Servers};
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -21,6 +21,8 @@ const SHOWN_CHARACTERS: usize = 100;
 pub struct NodeProbes {
     /// All must succeed. Without any, an open client port is enough.
     ready: Vec<Check>,
+    /// So must these: each is a text that the node has logged since its start.
+    ready_lines: Vec<String>,
     leader: Option<Check>,
     replica: Option<Check>,
     replica_log: Option<Check>,
@@ -45,9 +47,9 @@ impl NodeProbes {
         let actions = system.table("actions").into_iter().flat_map(|table| {
             table.keys().into_iter().filter_map(move |name| Some((name.to_string(), read_check(&table, name)?)))
         });
-        let ready = read_checks(system, "ready");
+        let (ready, ready_lines) = read_ready(system);
         let (replica, replica_log) = read_replica(system);
-        NodeProbes { ready, leader, replica, replica_log, actions: actions.collect() }
+        NodeProbes { ready, ready_lines, leader, replica, replica_log, actions: actions.collect() }
     }
 
     /// Reads only `leader` and `leader_when`.
@@ -67,18 +69,25 @@ impl NodeProbes {
     /// Fills unset probes from `general`.
     #[must_use]
     pub fn or(self, general: &NodeProbes) -> NodeProbes {
-        let ready = if self.ready.is_empty() { general.ready.clone() } else { self.ready };
+        let NodeProbes { ready, ready_lines, .. } = if self.has_ready() { self.clone() } else { general.clone() };
         let NodeProbes { leader, replica, replica_log, actions, .. } = general.clone();
         let has_own_replica = self.replica.is_some() || self.replica_log.is_some();
         let (replica, replica_log) =
             if has_own_replica { (self.replica, self.replica_log) } else { (replica, replica_log) };
         let actions = actions.into_iter().chain(self.actions).collect();
-        NodeProbes { ready, leader: self.leader.or(leader), replica, replica_log, actions }
+        NodeProbes { ready, ready_lines, leader: self.leader.or(leader), replica, replica_log, actions }
     }
 
     /// Whether the plan sets `ready`.
     pub fn has_ready(&self) -> bool {
-        !self.ready.is_empty()
+        !self.ready.is_empty() || !self.ready_lines.is_empty()
+    }
+
+    /// Reports a `ready` that waits for a line, for nodes whose logs cannot be read while they start.
+    pub fn refuse_log_lines(&self, system: &Table<'_>, help: &str) {
+        if !self.ready_lines.is_empty() {
+            system.error("ready", "only the nodes of `kind = \"command\"` can be ready by their `log`", help);
+        }
     }
 
     /// Whether the plan sets `leader`.
@@ -99,10 +108,17 @@ impl NodeProbes {
                 check.request(servers, node, PROBE_TIMEOUT)?.and_then(|passed| passed.map(drop)),
             )),
         };
-        match &self.ready[..] {
-            [] => Some(ReadinessProbe::Request(Probe::open_port(servers.address(node, CLIENT_PORT)?, PROBE_TIMEOUT))),
-            [check] => probe(check),
-            checks => checks.iter().map(probe).collect::<Option<_>>().map(ReadinessProbe::All),
+        let logged = |text: &String| {
+            let file = servers.site.node_folder(node).join("log");
+            Some(ReadinessProbe::Log(LogProbe { file, text: NodeTemplates::new(servers, node).text(text) }))
+        };
+        // A look at the log costs the least, so it comes first.
+        let mut probes =
+            self.ready_lines.iter().map(logged).chain(self.ready.iter().map(probe)).collect::<Option<Vec<_>>>()?;
+        match probes.len() {
+            0 => Some(ReadinessProbe::Request(Probe::open_port(servers.address(node, CLIENT_PORT)?, PROBE_TIMEOUT))),
+            1 => probes.pop(),
+            _ => Some(ReadinessProbe::All(probes)),
         }
     }
 
@@ -240,6 +256,30 @@ fn unexpected(address: SocketAddr, bytes: &[u8]) -> String {
         text.splice(SHOWN_CHARACTERS..text.len() - SHOWN_CHARACTERS, " ... ".chars());
     }
     format!("{address} answers `{}`", String::from_iter(text).escape_debug())
+}
+
+/// The probes of `ready`, and the texts of those that look at the log.
+fn read_ready(system: &Table<'_>) -> (Vec<Check>, Vec<String>) {
+    if !system.is_nested("ready") {
+        return (read_checks(system, "ready"), Vec::new());
+    }
+    let mut checks = Vec::new();
+    let mut lines = Vec::new();
+    for probe in system.unexpanded().one_or_more("ready") {
+        let line: Option<String> = probe.get("log");
+        if line.as_ref().is_some_and(|line| line.is_empty() || line.contains('\n')) {
+            probe.error(
+                "log",
+                "`log` must be a part of one line",
+                "write it like `log = \"ready to accept connections\"`",
+            );
+        }
+        if probe.keys() != ["log"] {
+            checks.extend(read_table(&probe));
+        }
+        lines.extend(line);
+    }
+    (checks, lines)
 }
 
 /// The reads of a replica's data and of its log.

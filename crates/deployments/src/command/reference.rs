@@ -136,6 +136,19 @@ pub(crate) const COMMAND: Section = Section {
             "[what an operator may do](../guides/exploring.md#operators-actions) to a node, by name: a command, `POST /path`, or a table",
         ),
         field(
+            "members",
+            "number",
+            "all, and they never change",
+            "how many of the nodes are [members](../guides/clusters.md#change-the-members) at the start; the others are spare",
+        ),
+        field(
+            "join",
+            "a command",
+            "none",
+            "makes this node a member, unless it is one; `{member}` is the address of another",
+        ),
+        field("leave", "a command", "none", "removes this node from the members, unless it is none"),
+        field(
             "start_limit",
             "duration",
             "`\"20s\"`",
@@ -192,7 +205,7 @@ pub(crate) const ROLE: Section = Section {
 pub(crate) const PROBE: Section = Section {
     path: "system.ready",
     when: None,
-    about: "A probe as a table: an HTTP request, an exchange of text over TCP, or a command. A `port` alone waits until that port is open.",
+    about: "A probe as a table: an HTTP request, an exchange of text over TCP, a command, or a line of the log. A `port` alone waits until that port is open.",
     fields: &[
         field("port", "a name in `system.ports`", "`client`", "where the probe goes"),
         field("get", "a path", "none", "an HTTP request that must be answered with 2xx"),
@@ -205,6 +218,12 @@ pub(crate) const PROBE: Section = Section {
         field("expect", "text", "none", "what the response must contain"),
         field("reject", "text", "none", "what makes the probe fail at once, if the server keeps the connection open"),
         field("command", "text", "none", "a command that must exit with 0"),
+        field(
+            "log",
+            "text",
+            "none",
+            "what a line of the node's output must contain, since its latest start; not for containers",
+        ),
     ],
 };
 

@@ -128,6 +128,7 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
     }
     let names: Vec<&str> = [CLIENT_PORT].into_iter().chain(ports.keys().map(String::as_str)).collect();
     let probes = NodeProbes::from_plan(system);
+    probes.refuse_log_lines(system, "give the service a `healthcheck`");
     probes.check_ports(system, &names, driver.as_ref().is_some_and(|driver| driver.uses_tls()));
     let launch = Launch::Processes { ports: names.into_iter().map(PortSpec::client).collect(), relayed: false };
     let mut info = DeploymentInfo::new("compose", 0, launch);

@@ -8,7 +8,7 @@ use base::NodeId;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Value, json};
-use sut::{Administration, CLIENT_PORT, NodeCall, Site};
+use sut::{Administration, CLIENT_PORT, MemberStep, NodeCall, Site};
 
 use crate::etcd::Etcd;
 
@@ -35,6 +35,25 @@ impl Administration for Etcd {
         let (_, action) = ACTIONS.iter().find(|(known, _)| *known == name)?;
         let cluster = NodeId::all(self.info.nodes).map(|it| (it.to_string(), site.address(it, CLIENT_PORT))).collect();
         Some(action(site.address(node, CLIENT_PORT), &cluster))
+    }
+
+    fn change_member(&self, step: MemberStep, site: &Site) -> Option<NodeCall> {
+        let contact = site.address(step.contact, CLIENT_PORT);
+        let urls = json!([self.peer_url(step.node, site)]);
+        // The contact may be behind, so it answers a linearizable read first.
+        Some(post(contact, "/v3/kv/range", &json!({ "key": ZERO }), move |_| {
+            let urls = urls.clone();
+            post(contact, "/v3/cluster/member/list", &json!({}), move |list| {
+                let listed = list["members"].as_array().into_iter().flatten().find(|it| it["peerURLs"] == urls);
+                match (listed, step.joins) {
+                    (None, true) => post(contact, "/v3/cluster/member/add", &json!({ "peerURLs": urls }), done),
+                    (Some(member), false) => {
+                        post(contact, "/v3/cluster/member/remove", &json!({ "ID": member["ID"] }), done)
+                    }
+                    _ => done(list),
+                }
+            })
+        }))
     }
 
     fn read_replica(&self, node: NodeId, site: &Site) -> Option<NodeCall> {

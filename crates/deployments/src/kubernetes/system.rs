@@ -120,6 +120,7 @@ pub(super) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
     }
     let names: Vec<&str> = [CLIENT_PORT].into_iter().chain(ports.keys().map(String::as_str)).collect();
     let probes = NodeProbes::from_plan(system);
+    probes.refuse_log_lines(system, "give the container a `readinessProbe`");
     probes.check_ports(system, &names, driver.as_ref().is_some_and(|driver| driver.uses_tls()));
     let leader_label: Option<String> = system.get("leader_label");
     if leader_label.is_some() && probes.has_leader() {

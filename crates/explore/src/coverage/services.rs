@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
+use crate::coverage::calls::CLIENTS;
 use crate::kinds::{self, Kind, Targets};
 use crate::search_run::SearchRun;
 use crate::space::role_names::RoleNames;
@@ -69,6 +70,11 @@ impl ServiceGraph {
             let Some(kind) = kinds::find(&hit.kind) else { continue };
             *self.effective.entry(FaultPlacement { kind, from: hit.from, node: hit.node }).or_default() += 1;
         }
+    }
+
+    /// Whether a client has connected to any node.
+    pub(crate) fn has_clients(&self) -> bool {
+        self.links.iter().any(|(from, _)| from == CLIENTS)
     }
 
     pub(crate) fn with_workers(&self, nodes: &PlanNodes) -> Vec<String> {
@@ -154,9 +160,9 @@ impl ServiceGraph {
 }
 
 impl TestedPart {
-    /// A search breaks neither the clients nor their links.
+    /// Whether it is the clients, or one of their links without a fault. Only a client program's links get any.
     pub(crate) fn is_of_clients(&self) -> bool {
-        self.from.as_ref().unwrap_or(&self.node) == "clients"
+        self.from.as_ref().unwrap_or(&self.node) == CLIENTS && self.faults.is_empty()
     }
 }
 

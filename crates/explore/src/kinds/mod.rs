@@ -19,8 +19,8 @@ use crate::space::BasePlan;
 
 pub(crate) use options::FaultOptions;
 pub(crate) use table::{
-    ACTION, DELAY, HOLD, KILL, KILL_PROCESS, KINDS, LOST_REPLY, PARTITION, PAUSE, RESET, ROLLING_RESTART, SLOW_DISK,
-    WIPE,
+    ACTION, DELAY, HOLD, KILL, KILL_PROCESS, KINDS, LOST_REPLY, MEMBERS, PARTITION, PAUSE, RESET, ROLLING_RESTART,
+    SLOW_DISK, WIPE,
 };
 
 /// How long random faults last, in milliseconds: from a restart within one election to a long outage.
@@ -91,6 +91,8 @@ pub(crate) enum Needs {
     SeveralNodes,
     VirtualTime,
     Actions,
+    /// `system.members`.
+    Members,
     Pods,
 }
 

@@ -41,6 +41,7 @@ pub(crate) const KINDS: &[Kind] = &[
     &EVICT,
     &ROLLOUT,
     &SCALE,
+    &MEMBERS,
 ];
 
 // The lengths in a sweep, in milliseconds.
@@ -391,6 +392,20 @@ pub(crate) const ACTION: KindProfile = KindProfile {
     failpoint_weight: None,
     milder: None,
 };
+
+pub(crate) const MEMBERS: KindProfile = KindProfile {
+    fault: &fault::MEMBERS,
+    since: 4,
+    needs: Needs::Members,
+    targets: Targets::Nodes,
+    // One that comes while another is going on is skipped.
+    overlap: Overlap::OtherKinds,
+    lengths: Lengths::Always(SHORT),
+    needs_gaps: true,
+    sweep: None,
+    ..ACTION
+};
+
 const DELETE_POD: KindProfile = KindProfile {
     fault: &fault::DELETE_POD,
     default_if: &[Pods],

@@ -66,7 +66,7 @@ pub struct ExploreSummary {
 pub(super) fn faults_by_kind(model: &FailureModel, runs: &[SearchRun]) -> BTreeMap<String, usize> {
     let drawn = runs.iter().flat_map(|run| run.case.effective_faults()).map(|fault| fault.kind.to_string());
     let of_workload = runs.iter().flat_map(|run| &run.api.hits).map(|hit| hit.kind.clone());
-    model.kinds.iter().map(|kind| (kind.to_string(), 0)).chain(tally(drawn.chain(of_workload))).collect()
+    model.all_kinds().map(|kind| (kind.to_string(), 0)).chain(tally(drawn.chain(of_workload))).collect()
 }
 
 impl ExploreSummary {
@@ -83,7 +83,7 @@ impl ExploreSummary {
             name: plan.name.clone(),
             version: base::release::description().into(),
             folder: short_path(folder),
-            fault_kinds: plan.faults.kinds.iter().map(|kind| kind.to_string()).collect(),
+            fault_kinds: plan.faults.all_kinds().map(|kind| kind.to_string()).collect(),
             outcomes: OutcomeSummary::new(runs, &plan.warnings, stop_reasons),
             costs: CostSummary::new(plan, runs, coverage),
             coverage: CoverageSummary::new(plan, runs, coverage),

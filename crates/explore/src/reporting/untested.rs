@@ -70,11 +70,12 @@ fn unused_faults(plan: &BasePlan, runs: &[SearchRun], coverage: &Coverage) -> Ve
     let counts = faults_by_kind(&plan.faults, runs);
     let possible = coverage.possible_kinds(plan);
     let has_no_calls = plan.api.has_recording && request_calls::planned_writes(plan, coverage).is_empty();
-    let obstacle = |name: &str| match plan.faults.kinds.iter().find(|kind| kind.name() == name) {
+    let obstacle = |name: &str| match plan.faults.all_kinds().find(|kind| kind.name() == name) {
         None => Some("a recording gets only `lost-reply`, `reset` and `kill`"),
         Some(_) if counts.get(name).is_some_and(|count| *count > 0) => None,
         Some(_) if has_no_calls => Some("no service was seen to call another"),
-        Some(kind) if !possible.contains(kind) => Some("the runs have shown nothing that it could hit"),
+        Some(kind) if plan.faults.on_client_links.contains(&kind) && coverage.services.has_clients() => None,
+        Some(kind) if !possible.contains(&kind) => Some("the runs have shown nothing that it could hit"),
         Some(kind) => coverage.tried_kinds.has_given_up(kind).then_some("it has had no effect in any of its runs"),
     };
     let entry = |(name, known): &(&str, Option<&'static str>)| {

@@ -286,7 +286,7 @@ impl<'a> Exploration<'a> {
 }
 
 fn announce(plan: &BasePlan, folder: &Path, seed: u64, emit: &mut dyn FnMut(ExploreEvent<'_>)) {
-    let mut kinds = Vec::from_iter(plan.faults.kinds.iter().map(|kind| kind.name()));
+    let mut kinds = Vec::from_iter(plan.faults.all_kinds().map(|kind| kind.name()));
     if plan.api.has_recording {
         kinds.insert(0, "pairs of requests");
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use fault::{FAULTS, Requirement, SearchSpace};
+use fault::{FAULTS, FaultKind, Requirement, SearchSpace};
 use plan::EffectivePlan;
 use run::RunPlan;
 
@@ -16,6 +16,8 @@ pub(crate) struct FailureModel {
     pub kinds: Vec<Kind>,
     /// Those of them that are drawn only if one service turns out to use another.
     pub only_between_services: Vec<Kind>,
+    /// The kinds for the links from a client program. They need no second node, so they may be missing above.
+    pub on_client_links: Vec<Kind>,
     /// The names in `explore.faults`, each with the reason if it is not among the kinds.
     pub listed: Vec<(&'static str, Option<&'static str>)>,
     /// If set, faults do not overlap.
@@ -55,11 +57,15 @@ impl FailureModel {
             kinds.retain(|kind| !lacks_disk_control(kind, plan));
         }
         kinds.extend(&only_between_services);
-        let obstacle = |name: &str| kinds.iter().all(|kind| kind.name() != name).then(|| why_unusable(name, plan));
+        let on_client_links = kinds_for_client_links(plan, candidates);
+        let obstacle = |name: &str| {
+            kinds.iter().chain(&on_client_links).all(|kind| kind.name() != name).then(|| why_unusable(name, plan))
+        };
         let listed = space.faults.iter().flatten().map(|kind| (kind.name, obstacle(kind.name))).collect();
         FailureModel {
             kinds,
             only_between_services,
+            on_client_links,
             listed,
             min_gap_ms: space.min_gap.map(millis),
             beyond_quorum: plan.schedule.fault_policy.beyond_quorum,
@@ -68,10 +74,27 @@ impl FailureModel {
             restarts: PlannedRestarts::from_settings(written),
         }
     }
+
+    /// The kinds for nodes and their links, and then those that only the links from clients get.
+    pub(crate) fn all_kinds(&self) -> impl Iterator<Item = Kind> {
+        self.kinds.iter().chain(self.on_client_links.iter().filter(|kind| !self.kinds.contains(kind))).copied()
+    }
+}
+
+/// Only in virtual time does a search see to which nodes the clients connect.
+fn kinds_for_client_links(plan: &RunPlan, candidates: &[&'static FaultKind]) -> Vec<Kind> {
+    let client_kind: Option<String> = plan.settings.document().root().section("client").get("kind");
+    let has_library = client_kind.is_some_and(|kind| ["python", "stdio"].contains(&kind.as_str()));
+    if !has_library || !plan.load.is_sent || !is_traced(plan) {
+        return Vec::new();
+    }
+    let all = [&kinds::DELAY, &kinds::PARTITION, &kinds::RESET, &kinds::LOST_REPLY];
+    all.into_iter().filter(|kind| candidates.iter().any(|candidate| candidate.name == kind.name())).collect()
 }
 
 pub(super) fn max_down(plan: &RunPlan) -> Option<usize> {
-    let minority = (plan.system.nodes().saturating_sub(plan.system.info().spared_nodes.len() + 1) / 2).max(1);
+    let info = plan.system.info();
+    let minority = (info.first_members().saturating_sub(info.spared_nodes.len() + 1) / 2).max(1);
     plan.schedule.fault_policy.max_down.or((!plan.schedule.fault_policy.beyond_quorum).then_some(minority))
 }
 
@@ -95,6 +118,7 @@ fn why_unusable(name: &str, plan: &RunPlan) -> &'static str {
     match kind.needs {
         Needs::SeveralNodes if !has_effect(kind, plan) => "it needs several nodes",
         Needs::Actions if !has_effect(kind, plan) => "the system has no actions",
+        Needs::Members if !has_effect(kind, plan) => "it needs `system.members`",
         Needs::Pods if !has_effect(kind, plan) => "it needs Kubernetes",
         _ if !has_effect(kind, plan) || lacks_disk_control(kind, plan) => "it needs virtual time",
         _ => "it destroys data, and this system needs every disk",
@@ -137,6 +161,7 @@ fn has_effect(kind: Kind, plan: &RunPlan) -> bool {
         Needs::SeveralNodes => plan.system.nodes() > 1,
         Needs::VirtualTime => is_traced(plan),
         Needs::Actions => !plan.system.actions().is_empty(),
+        Needs::Members => plan.system.info().members.is_some(),
         Needs::Pods => has_pods(plan),
     }
 }

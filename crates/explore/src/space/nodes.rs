@@ -9,7 +9,7 @@ use run::RunPlan;
 
 /// The nodes of a plan, each by its name.
 pub(crate) struct PlanNodes {
-    /// How many there are, without the spared nodes.
+    /// How many there are, without the spared nodes and those that are no members at the start.
     pub count: usize,
     /// The name of each node, by its index.
     pub names: Vec<String>,
@@ -21,6 +21,8 @@ pub(crate) struct PlanNodes {
     pub roles: BTreeMap<String, String>,
     /// The nodes that faults may hit.
     pub targets: Vec<String>,
+    /// The nodes that are no members at the start. Only a target such as `random` hits them, once they have joined.
+    pub(super) later_members: Vec<String>,
     /// Whether the targets come from `explore.nodes`.
     pub(super) has_listed_targets: bool,
     /// Whether the user has said in any way which nodes those are, or what they should survive.
@@ -40,15 +42,16 @@ impl PlanNodes {
     pub(super) fn from_plan(plan: &RunPlan, space: &SearchSpace, written: &EffectivePlan) -> PlanNodes {
         let info = plan.system.info();
         let spared = &info.spared_nodes;
-        let hit = || NodeId::all(plan.system.nodes()).filter(|node| !spared.contains(node)).collect();
+        let hit = || NodeId::all(info.first_members()).filter(|node| !spared.contains(node)).collect();
         let targets = space.nodes.clone().unwrap_or_else(hit);
         PlanNodes {
-            count: plan.system.nodes() - spared.len(),
+            count: info.first_members() - spared.len(),
             names: NodeId::all(plan.system.nodes()).map(|node| node.to_string()).collect(),
             applications: spared.iter().map(NodeId::to_string).collect(),
             load_targets: load_targets(plan),
             roles: roles(plan),
             targets: targets.iter().map(NodeId::to_string).collect(),
+            later_members: NodeId::all(info.nodes).skip(info.first_members()).map(|node| node.to_string()).collect(),
             has_listed_targets: space.nodes.is_some(),
             has_chosen_targets: space.nodes.is_some() || space.faults.is_some() || written.has("system.services"),
             endpoints: NodeId::all(info.serving_nodes()).map(|node| node.to_string()).collect(),

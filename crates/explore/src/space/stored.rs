@@ -5,7 +5,7 @@
 use plan::{Diagnostics, Document};
 
 use crate::case::Case;
-use crate::kinds::KINDS;
+use crate::kinds::{KINDS, MEMBERS};
 use crate::space::BasePlan;
 
 /// The plans that earlier releases have stored lack these.
@@ -42,8 +42,12 @@ impl BasePlan {
         if version < SERVICES_SINCE {
             kinds.retain(|kind| !self.faults.only_between_services.contains(kind));
         }
+        let mut targets = self.nodes.targets.clone();
+        if version < MEMBERS.since && !self.nodes.has_listed_targets {
+            targets.extend(self.nodes.later_members.iter().cloned());
+        }
         let names = Vec::from_iter(kinds.iter().map(|kind| kind.name()));
-        format!("# {:?}", (names, &self.nodes.targets, self.faults.min_gap_ms, &self.ranges))
+        format!("# {:?}", (names, targets, self.faults.min_gap_ms, &self.ranges))
     }
 }
 

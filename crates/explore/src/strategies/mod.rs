@@ -4,7 +4,9 @@ mod after_actions;
 mod aim;
 pub(crate) mod around;
 pub(crate) mod calls;
+mod client_links;
 pub(crate) mod longer_load;
+mod members;
 mod moves;
 mod mutate;
 pub(crate) mod pairs;
@@ -38,10 +40,12 @@ static STRATEGIES: &[StrategyKind] = &[
     calls::CALLS,
     sweep::SWEEP,
     moves::MOVES,
+    members::MEMBER_CHANGES,
     aim::AIM,
     aim::AIM_AT_START,
     upgrade::MIXED_VERSIONS,
     swarm::SWARM,
+    client_links::CLIENT_LINKS,
     after_actions::AFTER_ACTIONS,
     races::RACES,
     mutate::MUTATE,

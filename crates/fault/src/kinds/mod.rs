@@ -17,6 +17,7 @@ pub(crate) mod kill_process;
 pub(crate) mod lie;
 pub(crate) mod loss;
 pub(crate) mod lost_reply;
+pub(crate) mod members;
 pub(crate) mod new_address;
 pub(crate) mod operator_action;
 pub(crate) mod partition;

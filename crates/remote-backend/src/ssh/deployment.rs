@@ -8,7 +8,7 @@ use std::sync::Arc;
 use base::NodeId;
 use sut::{
     Administration, Deployment, DeploymentInfo, Instrumentation, LEADER_COMMAND_TIMEOUT, LeaderProbe, Lifecycle,
-    NodeCall, NodeSpec, NodeStatus, ProbeError, ReadinessProbe, Site,
+    MemberStep, NodeCall, NodeSpec, NodeStatus, ProbeError, ReadinessProbe, Site,
 };
 
 use crate::ssh::nodes::{Host, RemoteNodes};
@@ -86,6 +86,10 @@ impl Administration for RemoteDeployment {
         self.inner().as_administered()?.action(name, node, site).filter(|call| matches!(call, NodeCall::Request(_)))
     }
 
+    fn change_member(&self, step: MemberStep, site: &Site) -> Option<NodeCall> {
+        self.0.system.change_member(step, site).ok().filter(|call| matches!(call, NodeCall::Request(_)))
+    }
+
     fn read_replica(&self, node: NodeId, site: &Site) -> Option<NodeCall> {
         self.0.system.read_replica(node, site).filter(|call| matches!(call, NodeCall::Request(_)))
     }
@@ -106,6 +110,7 @@ fn send(probe: &ReadinessProbe, host: &Host, info: &DeploymentInfo) -> Result<()
         ReadinessProbe::Command(line) => {
             host.run(line, info.start_timeout).map_err(|it| ProbeError::Rejected(it.reason))
         }
+        ReadinessProbe::Log(probe) => send(&ReadinessProbe::Command(probe.as_command()), host, info),
         ReadinessProbe::All(probes) => probes.iter().try_for_each(|probe| send(probe, host, info)),
         request => request.run_within(info.start_timeout),
     }

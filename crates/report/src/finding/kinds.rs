@@ -136,9 +136,10 @@ finding_kinds! {
     }
     /// After `recovery.timeout`, a node's data differs, and its log agrees with the others but is shorter.
     ReplicaLags = "replica-lags", Failure {
-        fields: [node, index, latest, line],
+        fields: [node, index, latest, line, error],
         title: [
             "{node} has not caught up: it is at index {index} of {latest}, and its log repeats `{line}`",
+            "{node} has not caught up: it is at index {index} of {latest}, and its last error was `{error}`",
             "{node} has not caught up: it is at index {index} of {latest}",
         ],
         signature: ["a replica does not catch up"],

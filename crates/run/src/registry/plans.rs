@@ -49,6 +49,7 @@ built_in! {
     "etcd-pause"
     "etcd-serializable"
     "etcd-regions"
+    "etcd-members"
     "soak"
     "stress"
     "spike"

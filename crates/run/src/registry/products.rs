@@ -36,7 +36,7 @@ products! {
     "patroni": "plan.toml" "async.toml";
     "mariadb": "plan.toml" "repeatable-read.toml" "no-flush.toml" "client.py";
     "galera": "plan.toml" "lost-update.toml" "stale-reads.toml" "client.py";
-    "zookeeper": "plan.toml" "stale-reads.toml" "no-sync.toml" "client.py";
+    "zookeeper": "plan.toml" "stale-reads.toml" "no-sync.toml" "members.toml" "client.py";
     "nats": "plan.toml" "power-cut.toml" "direct-get.toml" "client.py" "replica.py";
     "rabbitmq": "plan.toml" "mirrored.toml" "no-confirms.toml" "client.py";
     "kafka": "plan.toml" "acks-1.toml" "last-replica.toml" "late-end-txn.toml" "load.toml"

@@ -101,6 +101,9 @@ impl FaultSupport {
                 "let the run start the nodes, and write `system.actions`",
             ));
         }
+        if effect.member_change().is_some() && self.system.info().members.is_none() {
+            return Some(Unsupported::new("the members of this system cannot change", "write `system.members`"));
+        }
         let hint = "take the fault out, or choose one of them (`assize list systems`)";
         let is_unsupported = !effect.lies().is_empty() && !self.system.info().supports_byzantine;
         is_unsupported.then(|| Unsupported::new("only the reference protocols can be made Byzantine", hint))

@@ -14,7 +14,7 @@ use base::{ByzantineModes, NodeId, Time};
 use fault::{FaultAction, FaultSpec, Injection, PacketCounters, Trigger, TriggerHit};
 use history::{AdminAction, AdminOperation, Answer};
 use load::Stage;
-use sut::{LinkCounters, RunError};
+use sut::{LinkCounters, MemberStep, RunError};
 
 use crate::backend::fault_support::Unsupported;
 use crate::backend::journal::Journal;
@@ -296,6 +296,11 @@ pub trait Cluster {
         None
     }
 
+    /// Without this capability only the system's own client can change its members.
+    fn as_member_caller(&mut self) -> Option<&mut dyn MemberCaller> {
+        None
+    }
+
     /// Without this capability the replicas are compared only at the end of a run.
     fn as_replica_reader(&mut self) -> Option<&mut dyn ReplicaReader> {
         None
@@ -305,6 +310,15 @@ pub trait Cluster {
     fn call_log(&self) -> Option<Rc<RefCell<CallLog>>> {
         None
     }
+}
+
+/// A [`Cluster`] that can make the calls by which nodes join and leave, one at a time.
+pub trait MemberCaller {
+    /// Begins the call of a step. An earlier one is dropped.
+    fn begin_member_call(&mut self, step: MemberStep);
+
+    /// Advances that call without blocking. `None` until it has its output or its error.
+    fn poll_member_call(&mut self) -> Option<Result<String, String>>;
 }
 
 /// A [`Cluster`] whose replicas can be read during the load.
@@ -443,6 +457,11 @@ pub trait Stages {
 
     /// The same for the entries of its log.
     fn read_replica_log(&mut self, _node: NodeId) -> Result<Option<Result<String, String>>, RunError> {
+        Ok(None)
+    }
+
+    /// Carries out an operator's action on a node, and waits for it. `None` if the backend cannot.
+    fn run_action(&mut self, _name: &str, _node: NodeId) -> Result<Option<Result<String, String>>, RunError> {
         Ok(None)
     }
 

@@ -31,7 +31,6 @@ pub struct Journal<'a> {
     pub metrics: Metrics,
     events: JsonLinesFile,
     faults: JsonLinesFile,
-    admin: Option<JsonLinesFile>,
     in_force: Vec<(u32, String)>,
     node_warnings: Vec<Finding>,
     violations: usize,
@@ -84,7 +83,6 @@ impl<'a> Journal<'a> {
         let in_force = Vec::new();
         let violations = 0;
         let epoch = Instant::now();
-        let admin = if plan.schedule.admin.is_empty() { None } else { Some(folder.append("admin.jsonl")?) };
         let virtual_now = None;
         Ok(Journal {
             folder,
@@ -92,7 +90,6 @@ impl<'a> Journal<'a> {
             metrics,
             events,
             faults,
-            admin,
             in_force,
             node_warnings: Vec::new(),
             violations,
@@ -379,9 +376,7 @@ impl<'a> Journal<'a> {
 
     /// Records the outcome of an admin operation.
     pub(crate) fn admin_completed(&mut self, operation: &AdminRecord) -> Result<(), RunError> {
-        if let Some(admin) = &mut self.admin {
-            admin.push(operation)?;
-        }
+        self.folder.append(AdminRecord::FILE)?.push(operation)?;
         let at = self.now().seconds();
         self.emit(Event::Admin { at, action: operation.describe() })
     }

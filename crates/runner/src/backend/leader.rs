@@ -8,7 +8,7 @@ use base::thread::lock;
 use base::{NodeId, Time};
 use sut::{NodeStatus, Site, System};
 
-use crate::run_folder::record::LeaderRecord;
+use crate::run_folder::record::{LeaderOverlap, LeaderRecord};
 
 /// How often every node is probed. Commands cost more than requests.
 pub fn period(system: &System, site: &Site) -> Duration {
@@ -30,6 +30,9 @@ struct LeaderState {
     is_uncertain: bool,
     /// Changes of leader that are not yet reported.
     leader_changes: Vec<LeaderRecord>,
+    overlaps: Vec<LeaderOverlap>,
+    /// Whether the latest round belongs to the last of the overlaps.
+    is_overlapping: bool,
     /// Nodes that a fault has killed or paused. Probing them would only cost time.
     down: BTreeSet<NodeId>,
     /// Nodes whose probes would meet the fault of a test.
@@ -37,6 +40,20 @@ struct LeaderState {
     /// How many probes of each node are pending.
     pending: BTreeMap<NodeId, usize>,
     gauges: BTreeMap<String, BTreeMap<String, u64>>,
+}
+
+impl LeaderState {
+    fn record_overlap(&mut self, at: Time, claims: &[(NodeId, u64)]) {
+        let was_overlapping = std::mem::replace(&mut self.is_overlapping, claims.len() > 1);
+        if !self.is_overlapping {
+            return;
+        }
+        let nodes = Vec::from_iter(BTreeSet::from_iter(claims).into_iter().map(|(node, _)| node.to_string()));
+        match self.overlaps.last_mut() {
+            Some(last) if was_overlapping && last.nodes == nodes => last.end_ns = at.nanos(),
+            _ => self.overlaps.push(LeaderOverlap { nodes, start_ns: at.nanos(), end_ns: at.nanos() }),
+        }
+    }
 }
 
 impl LeaderTracker {
@@ -91,6 +108,12 @@ impl LeaderTracker {
         std::mem::take(&mut lock(&self.state).leader_changes)
     }
 
+    /// The times with several leaders. The nodes are probed one after another, so a single round with two claims may
+    /// only have met a handover.
+    pub fn overlaps(&self) -> Vec<LeaderOverlap> {
+        lock(&self.state).overlaps.iter().filter(|overlap| overlap.start_ns < overlap.end_ns).cloned().collect()
+    }
+
     /// The latest gauges of each node.
     pub fn gauges(&self) -> BTreeMap<String, BTreeMap<String, u64>> {
         lock(&self.state).gauges.clone()
@@ -114,6 +137,7 @@ impl LeaderTracker {
         state
             .gauges
             .extend(statuses.into_iter().map(|(node, status)| (node.to_string(), status.gauges.into_iter().collect())));
+        state.record_overlap(at, &claims);
         let [(node, term)] = claims[..] else {
             state.is_uncertain |= resigned || !claims.is_empty();
             return;
@@ -134,5 +158,32 @@ impl LeaderTracker {
             self.poll(system, site, epoch);
             std::thread::sleep(period(system, site).saturating_sub(start.elapsed()));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each round has the nodes that claim to lead, with their epochs. The rounds are one second apart.
+    fn overlaps(rounds: &[&[(u16, u64)]]) -> Vec<String> {
+        let tracker = LeaderTracker::default();
+        for (claims, second) in rounds.iter().zip(0..) {
+            let claim =
+                |&(node, epoch): &(u16, u64)| (NodeId(node), NodeStatus { leads: true, epoch, gauges: Vec::new() });
+            tracker.record_round(Time::ZERO + Duration::from_secs(second), claims.iter().map(claim).collect());
+        }
+        tracker.overlaps().iter().map(LeaderOverlap::describe).collect()
+    }
+
+    #[test]
+    fn two_leaders_count_if_they_last_and_no_epoch_decides() {
+        let both = &[(1, 0), (0, 0)][..];
+        assert_eq!(
+            overlaps(&[&[(0, 0)], both, both, &[(1, 0)]]),
+            ["n1 and n2 led at the same time, from 1.0 s to 2.0 s"]
+        );
+        assert_eq!(overlaps(&[both, &[(1, 0)], both]), [""; 0]);
+        assert_eq!(overlaps(&[&[(0, 1), (1, 2)], &[(0, 1), (1, 2)]]), [""; 0]);
     }
 }

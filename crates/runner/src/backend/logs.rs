@@ -9,7 +9,7 @@ use signal_hook::consts::SIGSEGV;
 use sut::RunError;
 use sut::log_scan::{self, Finding as LogMatch, FindingKind as LogMatchKind};
 
-use crate::run_folder::folder::{log_tail, node_logs, short_path};
+use crate::run_folder::folder::{MAX_TAIL_CHARACTERS, log_tail, node_logs, short_path};
 use crate::run_folder::node_text;
 
 mod frames;
@@ -22,9 +22,23 @@ const TAIL_LINES: usize = 8;
 
 /// The last lines of each of a node's logs.
 pub fn tails(node: &str, log: &Path) -> Vec<EvidenceLine> {
+    quote_logs(node, log, &|file| log_tail(file, 0, TAIL_LINES))
+}
+
+/// The same for a node that has ended, without dumps of its threads.
+fn last_words(node: NodeId, log: &Path) -> Vec<EvidenceLine> {
+    quote_logs(&node.to_string(), log, &|file| {
+        let mut lines = frames::last_lines(file, node_text::RECENT_LINES);
+        lines.retain(|line| !line.trim().is_empty());
+        let last = &lines[lines.len().saturating_sub(TAIL_LINES)..];
+        last.iter().map(|line| line.chars().take(MAX_TAIL_CHARACTERS).collect()).collect()
+    })
+}
+
+fn quote_logs(node: &str, log: &Path, choose_lines: &dyn Fn(&Path) -> Vec<String>) -> Vec<EvidenceLine> {
     let mut lines = Vec::new();
     for file in node_logs(log) {
-        for text in log_tail(&file, 0, TAIL_LINES) {
+        for text in choose_lines(&file) {
             let mut line = EvidenceLine::log(node, text);
             if file != log {
                 line.program = file.file_stem().unwrap_or_default().display().to_string();
@@ -107,7 +121,7 @@ pub fn check_node(
     let survived = findings.iter().all(|(_, finding)| finding.kind == LogMatchKind::Exception);
     let mut tail = Vec::new();
     if exit.is_some() {
-        tail = tails(&node.to_string(), log);
+        tail = last_words(node, log);
         trace = trace.or_else(|| node_logs(log).iter().find_map(|file| frames::last_trace(file)));
     }
     let mut evidence = quote_distinct(node, findings);
@@ -171,6 +185,28 @@ mod tests {
         assert_eq!(kind(NodeExit::new("a crash".into(), Some(SIGSEGV))), FindingKind::NodeExit);
         let exit = NodeExit::new("exit code 1".into(), None).with_program(Some("SIGSEGV-watcher"));
         assert_eq!(kind(exit), FindingKind::DiskFull);
+    }
+
+    #[test]
+    fn a_dump_of_threads_does_not_hide_why_a_node_has_ended() {
+        let headings = [
+            "Thread [name=\"timer\", id=7, state=TIMED_WAITING]",
+            "\"main\" #1 prio=5 tid=0x7f nid=0x1 waiting on condition\n   java.lang.Thread.State: WAITING (parking)",
+            "\"pool-1\" daemon Id=12 RUNNABLE",
+        ];
+        for heading in headings {
+            let dump =
+                format!("{heading}\n\tat a.B.c(B.java:1)\n\t- locked <0x1>\n\tat a.B.d(B.java:2)\n\n").repeat(900);
+            let folder = tempfile::tempdir().unwrap();
+            let log = folder.path().join("log");
+            std::fs::write(&log, format!("the quorum is lost\n{dump}halting\n")).unwrap();
+            let exit = NodeExit::new("exit code 1".into(), None);
+            let finding = check_node(NodeId(0), &log, Some(exit), |_, _| false).unwrap();
+            assert_eq!(
+                Vec::from_iter(finding.evidence.iter().map(|line| &line.text)),
+                ["the quorum is lost", "halting"]
+            );
+        }
     }
 
     #[test]

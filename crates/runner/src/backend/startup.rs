@@ -120,6 +120,8 @@ impl NotReady {
 pub fn start_cluster(system: &System, site: &Site, launcher: &mut dyn NodeLauncher) -> Result<(), RunError> {
     let info = system.info();
     let nodes = Vec::from_iter(NodeId::all(system.nodes()));
+    // A spare node runs too, but may not be ready before it joins.
+    let members = &nodes[..info.first_members()];
     let mut startup = Startup { system, site, launcher, deadline: Time::ZERO };
     let has_early_fixture = startup.run_early_fixture()?;
     // Otherwise the next node would wait for one that cannot get ready.
@@ -129,14 +131,14 @@ pub fn start_cluster(system: &System, site: &Site, launcher: &mut dyn NodeLaunch
         group.iter().for_each(|node| log::debug!("starting {node}"));
         startup.launcher.start(group, startup.deadline)?;
         startup.deadline += startup.launcher.extra_start_time();
-        if info.starts_sequentially {
+        if info.starts_sequentially && members.contains(&group[0]) {
             startup.run_after_start(if has_early_hooks { group } else { &[] })?;
             startup.wait_ready(group[0])?;
         }
     }
     let init = if system.fixture.is_saved_start { None } else { system.lifecycle().cluster_init(site) };
     if let Some(command) = &init {
-        for &node in &nodes[..info.serving_nodes()] {
+        for &node in members.iter().take(info.serving_nodes()) {
             let port = || Probe::open_port(site.address(node, CLIENT_PORT), Duration::from_secs(1));
             startup.wait(node, &|| Some(ReadinessProbe::Request(port())), NOT_READY, &|_| true)?;
         }
@@ -146,8 +148,8 @@ pub fn start_cluster(system: &System, site: &Site, launcher: &mut dyn NodeLaunch
             startup.capture_init(command, &info.init_output)?
         }
     }
-    startup.run_after_start(if has_early_hooks { &[] } else { &nodes })?;
-    nodes.iter().try_for_each(|node| startup.wait_ready(*node))?;
+    startup.run_after_start(if has_early_hooks { &[] } else { members })?;
+    members.iter().try_for_each(|node| startup.wait_ready(*node))?;
     // It belongs to the workload, so each run has its own. Only a fixture or a preload needs it earlier.
     let writes_data = !system.fixture.setup.is_empty() || system.fixture.preloaded_keys > 0;
     let skips_clients = system.fixture.saves_start && !writes_data;

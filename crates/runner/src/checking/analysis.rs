@@ -195,7 +195,7 @@ impl StoredRun {
         let faults = folder.read_lines("faults.jsonl").into_iter();
         let (dropped, faults): (Vec<_>, _) =
             faults.partition(|fault| was_idle(fault) && plan.is_optional_fault(fault.id));
-        let admin = folder.read_lines("admin.jsonl");
+        let admin = folder.read_lines(AdminRecord::FILE);
         let metrics = folder.read_json("metrics.json");
         let end = folder.read_json(end_record::FILE);
         let footprints = folder.read_lines("footprints.jsonl");
@@ -421,7 +421,7 @@ impl StoredRun {
         if self.was_stopped_by_checker() && !results.has_anomalies() && results.reasons.is_empty() {
             findings::add_reason(results, Finding::new(FindingKind::StoppedEarly));
         }
-        for done in self.admin.iter().filter(|done| done.outcome != "ok") {
+        for done in self.admin.iter().filter(|done| !done.is_ok()) {
             findings::add_reason(results, Finding::new(FindingKind::AdminFailed).with("operation", done.describe()));
         }
         results.conclude();

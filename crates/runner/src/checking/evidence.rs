@@ -22,7 +22,7 @@
 
 use base::{NodeId, Time};
 use history::event::Events;
-use history::{AdminAction, Columns, Operation, OperationSource, Phase};
+use history::{Columns, Operation, OperationSource, Phase};
 use measure::Span;
 use report::{Check, EvidenceLine, Finding, FindingKind};
 
@@ -31,6 +31,7 @@ use crate::plan::RunPlan;
 use crate::run_folder::end_record::EndRecord;
 use crate::run_folder::error_response::ErrorResponse;
 use crate::run_folder::folder::Folder;
+use crate::run_folder::members::MemberHistory;
 use crate::run_folder::record::{FaultRecord, Metrics, NODE_FINDINGS_FILE};
 
 pub mod answers;
@@ -147,11 +148,7 @@ impl EvidenceSource<'_> {
         let name = node.to_string();
         let is_member = self.metrics.gauges.get(&name).and_then(|gauges| gauges.get("member")) != Some(&0);
         // A node that was removed may never learn of it.
-        let last_members = self.plan.schedule.admin.iter().rev().find_map(|planned| match planned.action {
-            AdminAction::Members(members) => Some(members),
-            _ => None,
-        });
-        if !is_member || last_members.is_some_and(|members| !members.contains(node)) {
+        if !is_member || !MemberHistory::read(self.folder, self.plan.system.info()).is_member(node, Time::MAX) {
             return Some("it is not a member of the cluster");
         }
         let findings: Vec<Finding> = self.folder.read_json(NODE_FINDINGS_FILE).unwrap_or_default();

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use base::{NodeId, Time};
 use fault::{ActiveFaults, FaultAction, FaultTarget, Injection, LinkRule, PacketRule, Trigger, TriggerHit};
-use history::{AdminOperation, Outcome};
 use sut::{LinkCounters, RunError};
 
+use self::admin::AdminQueue;
 use self::after_start::RestartHooks;
 use self::down_limit::DownLimit;
 use self::events::EventFaults;
@@ -30,12 +30,15 @@ use crate::plan::{AdminStep, RunPlan};
 use crate::run_folder::event::Event;
 use crate::run_folder::fault_facts::FaultFacts;
 use crate::run_folder::output_line::OutputLine;
-use crate::run_folder::record::{AdminRecord, FaultRecord, LeaderRecord};
+use crate::run_folder::record::{FaultRecord, LeaderRecord};
 
+mod admin;
 mod after_start;
 mod down_limit;
 mod early_stop;
 mod events;
+mod member_change;
+mod member_faults;
 mod missing_mechanism;
 mod move_orders;
 mod probe_guard;
@@ -49,8 +52,6 @@ mod supervisor;
 pub const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a fault that targets the leader waits until there is one.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
-/// The timeout of an admin operation. Servers may have to catch up or elect a leader first.
-const ADMIN_TIMEOUT: Duration = Duration::from_secs(8);
 /// How long an interrupted run waits for the nodes that it has restarted, before its teardown.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -67,17 +68,15 @@ pub struct FaultScheduler {
     down_limit: DownLimit,
     /// The ids of the faults that may hit another node if no leader is known.
     loosely_aimed: Vec<u32>,
+    /// The ids of the faults that may be skipped.
+    optional: Vec<u32>,
     /// By node, if the system has its own.
     grace_periods: Vec<Duration>,
     in_force: ActiveFaults,
     open: BTreeMap<u32, ActiveFault>,
     /// The ids of open faults that are still being healed. No fault begins meanwhile.
     healing: BTreeSet<u32>,
-    /// Admin operations not yet sent. Each waits for its time and for the previous one to complete.
-    admin: VecDeque<AdminStep>,
-    /// The pending admin operation and when it was first sent. It is retried after a definite
-    /// failure.
-    pending_admin: Option<(AdminStep, Time)>,
+    admin: AdminQueue,
     /// Whether the plan has teardown commands, which need the nodes to be up.
     has_teardown: bool,
     /// After an interrupt: the nodes that are not ready yet, each with its deadline.
@@ -141,12 +140,12 @@ impl FaultScheduler {
             events: EventFaults::default(),
             down_limit: DownLimit::default(),
             loosely_aimed: Vec::new(),
+            optional: Vec::new(),
             grace_periods: Vec::new(),
             in_force: ActiveFaults::default(),
             open: BTreeMap::new(),
             healing: BTreeSet::new(),
-            admin: admin.to_vec().into(),
-            pending_admin: None,
+            admin: AdminQueue::from_steps(admin),
             has_teardown: false,
             restarting: Vec::new(),
             is_interrupted: false,
@@ -169,10 +168,22 @@ impl FaultScheduler {
         let moves = MoveSequence::from_plan(plan);
         let timed = if moves.is_some() { &[] } else { &plan.schedule.faults[..] };
         let is_loosely_aimed = |id: &u32| plan.schedule.drawn_faults.contains(id) || plan.is_optional_fault(*id);
+        let admin = AdminQueue::from_plan(plan);
+        let mut down_limit =
+            DownLimit::new(plan.schedule.fault_policy.max_down, plan.schedule.fault_policy.beyond_quorum);
+        down_limit.set_members(admin.member_sets());
         FaultScheduler {
             moves,
-            down_limit: DownLimit::new(plan.schedule.fault_policy.max_down),
+            admin,
+            down_limit,
             loosely_aimed: plan.schedule.faults.iter().map(|fault| fault.id).filter(is_loosely_aimed).collect(),
+            optional: plan
+                .schedule
+                .faults
+                .iter()
+                .map(|fault| fault.id)
+                .filter(|id| plan.is_optional_fault(*id))
+                .collect(),
             grace_periods: plan.system.info().grace_periods.clone(),
             has_teardown: !plan.system.fixture.teardown.is_empty(),
             hooks: plan.start_hooks(),
@@ -182,7 +193,7 @@ impl FaultScheduler {
             control: FaultControl::new(plan.schedule.fault_catalog.clone(), plan.system.clone()),
             support: Some(FaultSupport::from_plan(plan)),
             recovering: RecoveringNodes::new(plan.checks.recovery.timeout.max(plan.system.info().start_timeout)),
-            ..FaultScheduler::new(timed, &plan.schedule.admin)
+            ..FaultScheduler::new(timed, &[])
         }
     }
 
@@ -230,8 +241,7 @@ impl FaultScheduler {
             && (self.is_interrupted || (self.after_start.is_idle() && self.supervisor.is_idle()))
             && self.planned.is_empty()
             && self.moves.as_ref().is_none_or(MoveSequence::is_over)
-            && self.admin.is_empty()
-            && self.pending_admin.is_none()
+            && self.admin.is_over()
     }
 
     /// Performs everything that is due.
@@ -351,7 +361,6 @@ impl FaultScheduler {
         self.planned.clear();
         self.transitions.clear();
         self.admin.clear();
-        self.pending_admin = None;
         let cancelled = self.call_hooks(RunHooks::cancel, cluster, journal);
         self.active_ids().into_iter().try_for_each(|id| self.end_fault(id, cluster, journal))?;
         cancelled
@@ -453,7 +462,14 @@ impl FaultScheduler {
         }
         let awaits_leader =
             injection.spec.target == FaultTarget::Leader && leader.is_none() && cluster.expects_leader();
-        if !self.healing.is_empty() || (awaits_leader && elapsed < injection.at.saturating_add(LEADER_TIMEOUT)) {
+        let awaits_operator = self.awaits_operator(&injection);
+        if awaits_operator && self.optional.contains(&injection.id) {
+            return self.record_missed(&injection, "it was skipped, because the members were changing", now, journal);
+        }
+        if awaits_operator
+            || !self.healing.is_empty()
+            || (awaits_leader && elapsed < injection.at.saturating_add(LEADER_TIMEOUT))
+        {
             self.postpone(injection, hit, now);
             return Ok(());
         }
@@ -467,8 +483,12 @@ impl FaultScheduler {
             }
             injection.spec.target = FaultTarget::Random;
         }
+        injection.spec.spare(self.spare_nodes(cluster.nodes()));
         let actions = injection.actions(&fault::ClusterView::new(cluster.nodes(), leader));
-        if let Some(why) = self.reason_to_skip(&injection, &actions, cluster) {
+        let new_members = self.new_members(&injection, &actions, cluster);
+        if let Some(why) =
+            new_members.and_then(Result::err).or_else(|| self.reason_to_skip(&injection, &actions, cluster))
+        {
             if self.control.is_paused(now) {
                 journal.make_optional(injection.id)?;
             }
@@ -489,6 +509,11 @@ impl FaultScheduler {
         self.schedule(FaultTransition { at: end, begins: false, injection: injection.clone(), hit: None });
         log::debug!("fault #{} begins: {} {}", injection.id, injection.spec.kind_name(), injection.spec.target);
         let mut active = self.inject(&injection, actions, cluster);
+        if let Some(Ok(goal)) = new_members {
+            let changed = self.begin_member_change(injection.id, goal, cluster);
+            active.record.nodes = changed.iter().map(NodeId::to_string).collect();
+            active.confirmed = false;
+        }
         if let Some(hit) = &hit {
             active.record.set_trigger(&hit.text);
         }
@@ -567,6 +592,7 @@ impl FaultScheduler {
         // The actions of these faults only say which nodes are affected.
         let names_nodes = restart.is_some()
             || effect.commands().is_some()
+            || effect.member_change().is_some()
             || !fault.failing_disks().is_empty()
             || fault::PodChange::from_fault(&fault.spec).is_some();
         let mut observed =
@@ -624,10 +650,13 @@ impl FaultScheduler {
             let why = events::why_missed(&injection, cluster);
             return self.record_missed(&injection, &why, cluster.now(), journal);
         }
+        if self.admin.change().is_some_and(|change| change.fault == Some(id)) {
+            return Ok(());
+        }
         let Entry::Occupied(mut entry) = self.open.entry(id) else { return Ok(()) };
         let open = entry.get_mut();
         if self.healing.insert(id) && open.fault.spec.effect.commands().is_none() {
-            open.end_evidence = cluster.apply(&self.in_force.end(id));
+            open.end_evidence.extend(cluster.apply(&self.in_force.end(id)));
         }
         let healed = if open.has_mechanism {
             self.probe_guard.heal(&open.fault, cluster)?
@@ -675,25 +704,6 @@ impl FaultScheduler {
         log::debug!("fault #{id} is healed; proven: {}", record.proven);
         self.note_healed(&fault, &record, cluster.now());
         journal.fault_ended(&record)
-    }
-
-    fn administer(&mut self, cluster: &mut dyn Cluster, journal: &mut Journal<'_>) -> Result<(), RunError> {
-        let (Some(start), now) = (self.start, cluster.now()) else { return Ok(()) };
-        if let Some((planned, since)) = self.pending_admin {
-            let Some(operation) = cluster.take_admin_result() else { return Ok(()) };
-            if operation.completion.outcome == Outcome::Fail && now < since + ADMIN_TIMEOUT {
-                cluster.administer(planned.action, since + ADMIN_TIMEOUT);
-            } else {
-                self.pending_admin = None;
-                journal.admin_completed(&AdminRecord::from_operation(&AdminOperation { sent: since, ..operation }))?;
-            }
-        } else if self.admin.front().is_some_and(|planned| start + planned.at <= now)
-            && let Some(planned) = self.admin.pop_front()
-        {
-            self.pending_admin = Some((planned, now));
-            cluster.administer(planned.action, now + ADMIN_TIMEOUT);
-        }
-        Ok(())
     }
 }
 

@@ -52,6 +52,28 @@ impl Exchange {
     }
 }
 
+/// A call to a node that a trial has made after its operations.
+#[derive(Clone, Debug)]
+pub struct CallTrial {
+    /// Which call it is.
+    pub call: TriedCall,
+    /// The node.
+    pub node: NodeId,
+    /// Why it has failed, if it has.
+    pub error: Option<String>,
+}
+
+/// The calls that a plan can define for its nodes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TriedCall {
+    /// The read of a replica's data.
+    Replica,
+    /// The read of its log.
+    ReplicaLog,
+    /// The operator's action with this name.
+    Action(String),
+}
+
 /// What the script of a workload has tried, a line each, or why the plan is not ready for a run.
 pub type ScriptTrial = Result<Vec<String>, String>;
 
@@ -66,6 +88,7 @@ struct Recording {
     /// The client reports the current operation as text, so its bytes are left out.
     is_transcribed: bool,
     exchanges: Vec<Exchange>,
+    calls: Vec<CallTrial>,
     script_trial: Option<ScriptTrial>,
 }
 
@@ -103,6 +126,14 @@ impl Tap {
 
     pub(crate) fn take_exchanges(&self) -> Vec<Exchange> {
         std::mem::take(&mut lock(&self.0).exchanges)
+    }
+
+    pub(crate) fn add_call(&self, call: CallTrial) {
+        lock(&self.0).calls.push(call);
+    }
+
+    pub(crate) fn take_calls(&self) -> Vec<CallTrial> {
+        std::mem::take(&mut lock(&self.0).calls)
     }
 
     pub(crate) fn set_script_trial(&self, trial: ScriptTrial) {

@@ -227,10 +227,12 @@ pub fn node_logs(log: &Path) -> Vec<PathBuf> {
     [vec![log.to_path_buf()], further].concat()
 }
 
+/// How much of each line is shown at the end of a log.
+pub(crate) const MAX_TAIL_CHARACTERS: usize = 400;
+
 /// The last `count` lines of a log after byte `start`. A log may be huge, or invalid UTF-8.
 pub fn log_tail(log: &Path, start: u64, count: usize) -> Vec<String> {
     const MAX_BYTES: u64 = 16 << 10;
-    const MAX_LINE_CHARACTERS: usize = 400;
     // Reads more than is shown, so that a secret across the start is seen whole.
     let read = || {
         let mut file = fs::File::open(log)?;
@@ -245,7 +247,7 @@ pub fn log_tail(log: &Path, start: u64, count: usize) -> Vec<String> {
     let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
     lines[lines.len().saturating_sub(count)..]
         .iter()
-        .map(|line| line.chars().take(MAX_LINE_CHARACTERS).collect())
+        .map(|line| line.chars().take(MAX_TAIL_CHARACTERS).collect())
         .collect()
 }
 

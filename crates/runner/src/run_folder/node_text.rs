@@ -6,6 +6,10 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
 const MAX_CHARACTERS: usize = 600;
+/// How much of a line is quoted in a sentence.
+const MAX_SHOWN_CHARACTERS: usize = 160;
+/// The words by which programs mark a problem in their logs, the gravest first.
+const ERROR_WORDS: [&str; 4] = ["error", "fail", "exception", "warn"];
 /// How far back a repeated line is looked for.
 pub(crate) const RECENT_LINES: usize = 200;
 
@@ -45,8 +49,6 @@ pub(crate) fn repeated_line(lines: &[String]) -> Option<String> {
     const MIN_REPEATS: usize = 10;
     /// It must be among so many last lines.
     const MAX_PERIOD: usize = 12;
-    const MAX_SHOWN_CHARACTERS: usize = 160;
-    const ERROR_WORDS: [&str; 4] = ["error", "fail", "exception", "warn"];
     let recent = lines.iter().rev().take(RECENT_LINES).filter(|line| !line.trim().is_empty());
     let mut counts = BTreeMap::<String, usize>::new();
     recent.clone().for_each(|line| *counts.entry(report::signature::without_numbers(line)).or_default() += 1);
@@ -54,6 +56,13 @@ pub(crate) fn repeated_line(lines: &[String]) -> Option<String> {
     let rank = |line: &&String| ERROR_WORDS.iter().take_while(|word| !line.to_lowercase().contains(*word)).count();
     let line = recent.take(MAX_PERIOD).filter(is_repeated).min_by_key(rank)?;
     Some(base::text::shortened(&excerpt(line.trim()), MAX_SHOWN_CHARACTERS))
+}
+
+/// The last line that tells of an error, unless it is a frame of a stack.
+pub(crate) fn last_error(lines: &[String]) -> Option<String> {
+    let is_error = |line: &&String| ERROR_WORDS.iter().any(|word| line.to_lowercase().contains(word));
+    let line = lines.iter().filter(|line| !line.starts_with(char::is_whitespace)).rfind(is_error)?;
+    Some(base::text::shortened(&excerpt(line), MAX_SHOWN_CHARACTERS))
 }
 
 #[cfg(test)]

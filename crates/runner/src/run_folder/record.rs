@@ -156,6 +156,12 @@ pub struct AdminRecord {
 }
 
 impl AdminRecord {
+    pub(crate) const FILE: &str = "admin.jsonl";
+
+    pub(crate) fn is_ok(&self) -> bool {
+        self.outcome == "ok"
+    }
+
     /// The record of a completed operation.
     pub fn from_operation(operation: &AdminOperation) -> Self {
         let AdminOperation { action, sent, done, completion } = operation;
@@ -171,7 +177,7 @@ impl AdminRecord {
     /// Describes it: `members n1 n2: ok after 0.12 s`.
     pub fn describe(&self) -> String {
         match self.done_ns {
-            Some(done) if self.outcome == "ok" => {
+            Some(done) if self.is_ok() => {
                 let took = (done - self.sent_ns) as f64 / 1e9;
                 format!("{}: ok after {took:.2} s", self.action)
             }
@@ -189,6 +195,25 @@ pub struct LeaderRecord {
     pub node: String,
     /// In which term, ballot or view.
     pub epoch: u64,
+}
+
+/// A time in which several nodes claimed to lead, and no epoch told which was the newer one.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct LeaderOverlap {
+    /// The nodes.
+    pub nodes: Vec<String>,
+    /// The first round of probes that has shown it, in nanoseconds of the run.
+    pub start_ns: u64,
+    /// The last such round.
+    pub end_ns: u64,
+}
+
+impl LeaderOverlap {
+    /// `n1 and n2 led at the same time, from 3.5 s to 10.0 s`.
+    pub(crate) fn describe(&self) -> String {
+        let [start, end] = [self.start_ns, self.end_ns].map(|nanos| Time(nanos).seconds());
+        format!("{} led at the same time, from {start:.1} s to {end:.1} s", self.nodes.join(" and "))
+    }
 }
 
 /// The file of a run folder with the findings about its nodes, if there are any.
@@ -222,6 +247,9 @@ pub struct Metrics {
     pub generator: String,
     /// Leaders seen in the load phase, in order.
     pub leaders: Vec<LeaderRecord>,
+    /// The times with several leaders, in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub leader_overlaps: Vec<LeaderOverlap>,
     /// How many final reads were sent, and how many were answered.
     pub final_reads: (u64, u64),
     /// The failures of nodes.

@@ -21,6 +21,7 @@ use crate::plan::tap::Tap;
 use crate::plan::tasks::TaskSettings;
 use crate::plan::{PhaseSettings, RecoverySettings, RunPlan};
 use crate::run_folder::folder::Folder;
+use crate::run_folder::members::MemberHistory;
 use crate::running::final_reads::{FinalReads, RETRY_PAUSE, describe_error};
 
 mod end;
@@ -151,7 +152,8 @@ impl<'a> PhaseRunner<'a> {
             let targets = self.targets(self.system.info().serving_nodes());
             let read_back = self.read_back();
             let mut sender = trial::TrialSender::new(self.generator, stages, tap, targets, self.client.timeout);
-            return sender.send_all(read_back.as_ref());
+            sender.send_all(read_back.as_ref())?;
+            return trial::node_calls::try_all(self.system, tap, stages);
         }
         let runs_jobs = self.system.driver_properties().runs_jobs;
         if self.has_load {
@@ -248,8 +250,10 @@ impl<'a> PhaseRunner<'a> {
         on_read: OnRead<'_>,
     ) -> Result<(), RunError> {
         let mut deadline = self.retry_deadline(stages.now());
+        let members = self.members();
         loop {
             reads.stopped = stages.stopped_by_damage();
+            reads.stopped.extend(NodeId::all(self.system.nodes()).filter(|node| !members.contains(node)));
             let batch = reads.batch(self.recovery.every_node);
             if batch.is_empty() || stages.is_stopped() {
                 return Ok(());
@@ -278,6 +282,13 @@ impl<'a> PhaseRunner<'a> {
             stages.enter("waiting for recovery")?;
         }
         stages.idle(RETRY_PAUSE)
+    }
+
+    /// The nodes that are members after the changes so far. Only they must recover.
+    fn members(&self) -> Vec<NodeId> {
+        let history = self.folder.as_ref().map(|folder| MemberHistory::read(folder, self.system.info()));
+        let is_member = |node: &NodeId| history.as_ref().is_none_or(|history| history.is_member(*node, Time::MAX));
+        NodeId::all(self.system.nodes()).filter(is_member).collect()
     }
 
     /// The targets of this many processes.

@@ -12,10 +12,10 @@ use crate::checking::custom_model;
 use crate::checking::evidence::answers;
 use crate::checking::history_check::HistoryChecker;
 use crate::plan::tap::Tap;
-pub use crate::plan::tap::{Exchange, ScriptTrial, Transfer};
+pub use crate::plan::tap::{CallTrial, Exchange, ScriptTrial, Transfer, TriedCall};
 use crate::registry::Registry;
 use crate::run_folder::event::Event;
-use crate::run_folder::record::NodeProblem;
+use crate::run_folder::record::{Metrics, NodeProblem};
 use crate::run_folder::secrets::as_stored;
 use crate::running::execute::{RunRequest, run_backend};
 
@@ -26,6 +26,10 @@ pub struct Trial {
     pub exchanges: Vec<Exchange>,
     /// In place of the exchanges, for a workload whose script decides what to send.
     pub script: Option<ScriptTrial>,
+    /// The reads of replicas and the actions that were tried after the operations.
+    pub calls: Vec<CallTrial>,
+    /// The nodes that have passed the probe for the leader; `None` if the system has no such probe.
+    pub leaders: Option<Vec<String>>,
     /// The steps of scenarios that were never sent.
     pub untried_steps: Vec<String>,
     /// The nodes that ended by themselves or logged a panic.
@@ -55,6 +59,7 @@ pub fn execute(
     }
     let checker = HistoryChecker::from_plan(plan);
     let is_attached = matches!(plan.system.info().launch, Launch::Attached(_));
+    let reports_leader = plan.system.info().reports_leader;
     let steps = plan.load.generator.steps();
     let _names = plan.system.use_node_names();
     let (journal, result) = run_backend(&*request.take_backend(registry)?, request, emit)?;
@@ -76,11 +81,20 @@ pub fn execute(
         let errors = exchanges.iter().filter_map(|exchange| Some(exchange.answer.as_ref()?.completion.error));
         answers::unreachable_nodes(errors)
     };
-    let trial = Trial { exchanges, script, untried_steps, problems, mistake, folder: journal.folder().path().into() };
+    let leaders = (reports_leader && script.is_none()).then(|| last_leaders(&journal.metrics));
+    let folder = journal.folder().path().into();
+    let trial = Trial { exchanges, script, calls: tap.take_calls(), leaders, untried_steps, problems, mistake, folder };
     if is_answered && trial.problems.is_empty() && trial.mistake.is_none() {
         journal.folder().remove_data();
     }
     Ok(trial)
+}
+
+fn last_leaders(metrics: &Metrics) -> Vec<String> {
+    match (metrics.leaders.last(), metrics.leader_overlaps.last()) {
+        (Some(leader), _) => vec![leader.node.clone()],
+        (None, overlap) => overlap.map(|overlap| overlap.nodes.clone()).unwrap_or_default(),
+    }
 }
 
 /// The key of a step's operation is the index of the step.

@@ -4,7 +4,7 @@ use base::NodeId;
 use runner::LeaderTracker;
 use runner::oracles::{ASSERTION_VARIABLE, create_assertion_file};
 use runner::startup::write_files;
-use sut::{NodeSpec, RunError};
+use sut::{LogProbe, NodeSpec, ProbeError, RunError};
 use tracer::{Exit, Program, ProgramId, World};
 
 use super::VirtualCluster;
@@ -19,6 +19,8 @@ pub(super) struct NodePrograms {
     setup: SetupState,
     /// Whether a fault has interrupted its setup.
     has_partial_setup: bool,
+    /// The length of its log at that start.
+    log_start: u64,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -63,7 +65,8 @@ impl VirtualCluster<'_> {
     }
 
     fn start_programs(&mut self, node: NodeId) -> Result<(), RunError> {
-        self.running[node.index()] = NodePrograms { setup: SetupState::Done, ..NodePrograms::default() };
+        let log_start = self.log(node).metadata().map_or(0, |log| log.len());
+        self.running[node.index()] = NodePrograms { setup: SetupState::Done, log_start, ..NodePrograms::default() };
         let mut context = self.starts.next_start(node);
         *self.restarts.entry(node).or_default() += u64::from(context.is_restart);
         context.is_restart |= self.system.fixture.is_saved_start;
@@ -76,6 +79,15 @@ impl VirtualCluster<'_> {
             self.spawn(node, program.name, program.spec)?;
         }
         Ok(())
+    }
+
+    /// Looks at what a node has logged since its start. The probe has the path that programs see, and not ours.
+    pub(crate) fn check_log(&self, node: NodeId, probe: LogProbe) -> Result<(), ProbeError> {
+        let programs = &self.running[node.index()];
+        if programs.setup != SetupState::Done {
+            return Err(ProbeError::Rejected("it has not started yet".into()));
+        }
+        LogProbe { file: self.log(node), ..probe }.check_from(programs.log_start)
     }
 
     /// Empties the data folder of a node that is not running.

@@ -33,7 +33,7 @@ impl ReplicaReader for VirtualCluster<'_> {
 
 impl VirtualCluster<'_> {
     fn begin_reads(&mut self, read: fn(&System, NodeId, &Site) -> Option<NodeCall>) {
-        let running = NodeId::all(self.running.len()).filter(|node| !self.leaders.is_down(*node));
+        let running = NodeId::all(self.system.info().first_members()).filter(|node| !self.leaders.is_down(*node));
         let calls = running.filter_map(|node| Some((node, read(self.system, node, self.site)?)));
         self.replica_reads = calls.map(|(node, call)| (node, PendingCall::new(self, call))).collect();
     }

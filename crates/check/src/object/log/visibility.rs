@@ -1,6 +1,7 @@
 //! Checks that polls return only committed records. So no transaction polls an aborted send (G1a) or
 //! one of its own, and "was polled by" has no cycle (G1c), also together with real time.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use history::verdicts::{AnomalyLocation, AnomalyType};
@@ -12,9 +13,10 @@ pub(super) fn check_polls(logs: &Logs<'_>, findings: &mut Findings) {
     // By operation: the committed operations that polled its sends.
     let mut readers: Vec<Vec<usize>> = vec![Vec::new(); history.len()];
     let mut reported = BTreeSet::new();
+    let sends = LazyCell::new(|| only_sends(logs));
     for (call, operation) in history.calls.iter().enumerate() {
         let own_sends: BTreeSet<(i64, i64)> = records(history, call, SEND).map(|send| (send.log, send.value)).collect();
-        for Record { log, value, .. } in records(history, call, POLL) {
+        for Record { log, offset, value, .. } in records(history, call, POLL) {
             let (kind, why, send) = match logs.senders.get(&(log, value)) {
                 _ if own_sends.contains(&(log, value)) => {
                     (AnomalyType::PrecommittedRead, "its transaction had not yet committed", call)
@@ -26,7 +28,12 @@ pub(super) fn check_polls(logs: &Logs<'_>, findings: &mut Findings) {
                 Some(senders) if senders.possible == 0 && operation.is_ok() => {
                     (AnomalyType::AbortedRead, "its send failed", senders.call)
                 }
-                None if operation.is_ok() => (AnomalyType::PhantomValue, "nobody sent it", call),
+                None if operation.is_ok() => {
+                    if reported.insert((log, value)) {
+                        report_phantom(logs, Record { call, log, offset, value }, &sends, findings);
+                    }
+                    continue;
+                }
                 _ => continue,
             };
             if reported.insert((log, value)) {
@@ -39,6 +46,31 @@ pub(super) fn check_polls(logs: &Logs<'_>, findings: &mut Findings) {
         }
     }
     check_flow(logs, &readers, findings);
+}
+
+/// By value: the log and the operation of its send. `None` if it was sent to several logs, as Jepsen's values are.
+type OnlySends = BTreeMap<i64, Option<(i64, usize)>>;
+
+fn only_sends(logs: &Logs<'_>) -> OnlySends {
+    let mut sends = OnlySends::new();
+    for (&(log, value), senders) in &logs.senders {
+        sends.entry(value).and_modify(|only| *only = None).or_insert(Some((log, senders.call)));
+    }
+    sends
+}
+
+/// Reports a record that nobody has sent to its log. A client that reuses its buffers may have meant another one.
+fn report_phantom(logs: &Logs<'_>, poll: Record, sends: &OnlySends, findings: &mut Findings) {
+    let Record { call, log, value, .. } = poll;
+    let (why, send) = match sends.get(&value).copied().flatten() {
+        Some((other, send)) if logs.history.calls[send].is_ok() => {
+            (format!("it was acknowledged for log {other}"), send)
+        }
+        Some((other, send)) => (format!("it was sent only to log {other}"), send),
+        None => ("nobody sent it".into(), call),
+    };
+    let because = format!("{value} was polled from log {log}, but {why}");
+    logs.report(findings, AnomalyType::PhantomValue, log, because, &[send, call]);
 }
 
 /// Names a send of a failed transaction that nobody has polled, although its log was polled after the transaction.

@@ -25,15 +25,34 @@ pub(super) fn trace_below(log: &Path, line: u64) -> Option<StackTrace> {
 
 /// The trace with which a log ends.
 pub(super) fn last_trace(log: &Path) -> Option<StackTrace> {
+    let lines = last_lines(log, WINDOW_LINES);
+    let last = StackTrace::find_all(&lines).pop()?;
+    (lines.len() - last.lines.end <= MAX_DISTANCE_LINES).then_some(last)
+}
+
+/// The end of a log without its dumps of threads. A JVM that gives up says why, and may then print thousands of
+/// frames that have nothing to do with it.
+pub(super) fn last_lines(log: &Path, count: usize) -> Vec<String> {
     let mut lines = VecDeque::new();
-    for line in node_text::lines(log).ok()?.filter(|line| !is_ellipsis(line)) {
-        if lines.len() == WINDOW_LINES {
+    let mut is_in_dump = false;
+    for line in node_text::lines(log).into_iter().flatten().filter(|line| !is_ellipsis(line)) {
+        is_in_dump = is_thread_heading(&line) || (is_in_dump && line.chars().next().is_none_or(char::is_whitespace));
+        if is_in_dump {
+            continue;
+        }
+        if lines.len() == count {
             lines.pop_front();
         }
-        lines.push_back(plain(&line));
+        lines.push_back(line);
     }
-    let last = StackTrace::find_all(lines.make_contiguous()).pop()?;
-    (lines.len() - last.lines.end <= MAX_DISTANCE_LINES).then_some(last)
+    lines.iter().map(|line| plain(line)).collect()
+}
+
+/// Whether a line begins the stack of one thread in a dump: the JVM's own, or that of `ThreadInfo` or a library.
+fn is_thread_heading(line: &str) -> bool {
+    const STATES: [&str; 3] = ["RUNNABLE", "BLOCKED", "WAITING"];
+    let has_state = || line.contains(" tid=0x") || STATES.iter().any(|state| line.contains(state));
+    (line.starts_with('"') || line.starts_with("Thread ")) && has_state()
 }
 
 /// Nothing if the `tail` of the log shows all of it.

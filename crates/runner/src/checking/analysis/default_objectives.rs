@@ -12,6 +12,7 @@ use report::{RunResults, Verdict};
 use super::StoredRun;
 use super::lost_writes::LostWrites;
 use super::outside_work::EvaluatedObjective;
+use crate::run_folder::members::MemberHistory;
 
 const MAX_ERROR_SHARE: f64 = 0.01;
 
@@ -64,7 +65,7 @@ impl StoredRun {
         results.conclude();
     }
 
-    /// Of the operations that were sent, and that no fault or admin operation may have affected.
+    /// Of the operations that were sent to a member, and that no fault or admin operation may have affected.
     fn undisturbed_outcomes(&self, measured: &Measurement) -> Outcomes {
         let mut disturbed = self.disturbed_spans(measured);
         disturbed.sort_by_key(|span| span.start);
@@ -79,8 +80,13 @@ impl StoredRun {
             let begun = disturbed.partition_point(|span| span.start <= operation.due);
             disturbed[..begun].last().is_none_or(|span| operation.due >= span.end).then_some(begun)
         };
+        let members = MemberHistory::from_records(&self.admin, self.plan.system.info().first_members());
+        // Further hosts have the numbers after those of the nodes.
+        let is_spare =
+            |it: &Operation| it.node.index() < self.plan.system.nodes() && !members.is_member(it.node, it.due);
         let undisturbed = || {
-            let sent = self.due_in(self.span()).filter(|operation| operation.completion.error != ErrorKind::NeverSent);
+            let sent =
+                self.due_in(self.span()).filter(|it| it.completion.error != ErrorKind::NeverSent && !is_spare(it));
             sent.filter_map(|operation| Some((calm_period(&operation)?, operation)))
         };
         let standbys = self.standbys(undisturbed());

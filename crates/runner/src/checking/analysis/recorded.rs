@@ -6,7 +6,7 @@ use report::{Command, Fact, Fault, Leader, Reproduction, RunDescription, RunResu
 
 use super::StoredRun;
 use crate::run_folder::folder::{rfc3339, shell_word, short_path};
-use crate::run_folder::record::{FaultRecord, LeaderRecord};
+use crate::run_folder::record::{FaultRecord, LeaderOverlap, LeaderRecord};
 
 impl StoredRun {
     /// The results before anything is checked or measured.
@@ -75,6 +75,11 @@ impl StoredRun {
     fn recorded_notes(&self) -> Vec<String> {
         let mut notes = self.record.notes.clone();
         notes.extend(self.admin.iter().map(|done| format!("admin operation {}", done.describe())));
+        let overlaps = self.leader_overlaps();
+        notes.extend(overlaps.iter().max_by_key(|it| it.end_ns - it.start_ns).map(|longest| match overlaps.len() {
+            1 => longest.describe(),
+            count => format!("{}; this is the longest of {count} times with several leaders", longest.describe()),
+        }));
         if !self.dropped_faults.is_empty() {
             let which = match self.early_stop {
                 Some(_) => "faults that had not come or had no effect when the load was stopped",
@@ -89,6 +94,10 @@ impl StoredRun {
             notes.push(format!("{} of {sent} final reads got no answer", sent - answered));
         }
         notes
+    }
+
+    pub(super) fn leader_overlaps(&self) -> &[LeaderOverlap] {
+        self.metrics.as_ref().map_or(&[], |metrics| &metrics.leader_overlaps)
     }
 
     fn leaders(&self) -> impl Iterator<Item = &LeaderRecord> {

@@ -19,7 +19,7 @@ use super::StoredRun;
 use super::diagram::{LabelledCall, RecordedTraffic};
 use super::service_names::ServiceNames;
 use crate::run_folder::fault_facts::FaultFactsById;
-use crate::run_folder::record::{AdminRecord, FaultRecord};
+use crate::run_folder::record::{AdminRecord, FaultRecord, LeaderOverlap};
 
 mod anomalies;
 mod circumstances;
@@ -59,6 +59,7 @@ struct FailureFacts<'r> {
     has_trials: bool,
     has_moves: bool,
     admin: &'r [AdminRecord],
+    leader_overlaps: &'r [LeaderOverlap],
     names: &'r ServiceNames,
 }
 
@@ -106,6 +107,7 @@ impl StoredRun {
                 has_trials: self.plan.system.driver_properties().has_script && self.plan.schedule.faults.is_empty(),
                 has_moves: !self.plan.schedule.moves.is_empty(),
                 admin: &self.admin,
+                leader_overlaps: self.leader_overlaps(),
                 names: &names,
             };
             let statements = namer.statements_of(&facts.requests);

@@ -1,8 +1,8 @@
 //! Checks that each fault with `failover = true` made another node take over. A fault that ends
 //! before the system notices it has an effect, and still tests no failover.
 //!
-//! The leader probe is one proof. It sees nothing in a system with a leader for each shard, or while
-//! a deposed leader still claims to lead, so the history is a second one.
+//! The leader probe is one proof. It sees nothing in a system with a leader for each shard, so the
+//! history is a second one.
 //!
 //! Both also show which nodes have [changed roles](has_changed_role), and so need not pass their probes.
 
@@ -15,7 +15,7 @@ use report::{Finding, FindingKind};
 
 use super::{Evidence, EvidenceSource};
 use crate::checking::operation_tally::is_success;
-use crate::run_folder::record::{FaultRecord, LeaderRecord};
+use crate::run_folder::record::{FaultRecord, LeaderOverlap, LeaderRecord};
 
 pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     // A fault that was not injected is reported as such.
@@ -25,7 +25,9 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
         return;
     }
     let has_failover = |fault| {
-        leader_changed(fault, run.faults, &run.metrics.leaders) || writes_moved(fault, run.faults, run.history.sent())
+        leader_changed(fault, run.faults, &run.metrics.leaders)
+            || has_second_leader(fault, run.faults, &run.metrics.leader_overlaps)
+            || writes_moved(fault, run.faults, run.history.sent())
     };
     let finding = |fault: &FaultRecord| {
         Finding::new(FindingKind::NoFailover)
@@ -77,6 +79,16 @@ fn leader_changed(fault: &FaultRecord, all: &[FaultRecord], leaders: &[LeaderRec
     let mut after = after.iter().take_while(|leader| leader.at_ns <= next_start(fault, all).nanos());
     before.last().is_some_and(|leader| fault.nodes.contains(&leader.node))
         && after.any(|leader| !fault.nodes.contains(&leader.node))
+}
+
+/// Whether another node began to lead beside the one that the fault has hit.
+fn has_second_leader(fault: &FaultRecord, all: &[FaultRecord], overlaps: &[LeaderOverlap]) -> bool {
+    let is_in_time =
+        |overlap: &&LeaderOverlap| (fault.start_ns..=next_start(fault, all).nanos()).contains(&overlap.start_ns);
+    overlaps.iter().filter(is_in_time).any(|overlap| {
+        let hit = overlap.nodes.iter().filter(|node| fault.nodes.contains(node)).count();
+        (1..overlap.nodes.len()).contains(&hit)
+    })
 }
 
 /// Whether writes show a failover: since the previous fault, one node per key acknowledged writes,

@@ -6,7 +6,7 @@ use report::{Check, Finding, FindingKind};
 
 use super::{Evidence, EvidenceSource};
 use crate::run_folder::end_record::{LogDivergence, LogLag, ReplicasRecord};
-use crate::run_folder::node_text::repeated_line;
+use crate::run_folder::node_text::{last_error, repeated_line};
 use crate::run_folder::output_line::OutputLine;
 
 pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
@@ -59,9 +59,13 @@ fn lagging_replica(run: &EvidenceSource<'_>, lag: &LogLag) -> Finding {
     let mut lines: Vec<OutputLine> = run.folder.read_lines(OutputLine::FILE);
     OutputLine::remove_logs_with_keys(&mut lines);
     let own = lines.into_iter().filter(|line| run.plan.checks.shows_logs && line.node == node).map(|line| line.text);
-    let line = repeated_line(&Vec::from_iter(own)).unwrap_or_default();
-    let finding = Finding::new(FindingKind::ReplicaLags).with("node", node).with("line", line);
-    finding.with("index", lag.index).with("latest", lag.latest)
+    let own = Vec::from_iter(own);
+    let finding = Finding::new(FindingKind::ReplicaLags).with("node", node);
+    let finding = finding.with("index", lag.index).with("latest", lag.latest);
+    match repeated_line(&own) {
+        Some(line) => finding.with("line", line),
+        None => finding.with("error", last_error(&own).unwrap_or_default()),
+    }
 }
 
 /// Why the comparison proves too little, if it does.

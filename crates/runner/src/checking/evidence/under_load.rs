@@ -96,7 +96,8 @@ fn baselines(
 /// The time of the load phase from which the load never rises again, if that is known.
 fn end_of_rise(plan: &RunPlan) -> Option<Duration> {
     let driver = plan.system.driver_properties();
-    if !plan.schedule.admin.is_empty() || driver.runs_jobs || driver.has_script {
+    let may_move_load = !plan.schedule.admin.is_empty() || plan.system.info().members.is_some();
+    if may_move_load || driver.runs_jobs || driver.has_script {
         return None;
     }
     let mut end = end_of_profile_rise(&plan.load.profile, &plan.load.shape)?;

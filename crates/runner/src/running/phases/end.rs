@@ -68,7 +68,7 @@ impl PhaseRunner<'_> {
         let must_converge = record.system_works() || self.recovery.required;
         if self.checks_end && settles && must_converge && record.replicas.is_none() {
             let compare = if record.system_works() { replicas::compare } else { replicas::find_difference };
-            record.replicas = compare(self.system.nodes(), self.recovery, stages)?;
+            record.replicas = compare(&self.members(), self.recovery, stages)?;
         }
         stages.ended(record)
     }
@@ -77,7 +77,7 @@ impl PhaseRunner<'_> {
     fn follow_up_moves(&self, stages: &mut dyn Stages) -> Result<Option<ReplicasRecord>, RunError> {
         let mut moves = self.folder.iter().flat_map(|folder| folder.read_lines::<MoveRecord>(MoveRecord::FILE));
         match moves.find(|record| record.stop == Some(MoveStop::ReplicasDiffer)).map(|record| record.divergence) {
-            Some(None) => replicas::find_difference(self.system.nodes(), self.recovery, stages),
+            Some(None) => replicas::find_difference(&self.members(), self.recovery, stages),
             Some(divergence) => Ok(Some(ReplicasRecord { has_logs: true, divergence, ..Default::default() })),
             None => Ok(None),
         }
@@ -105,7 +105,7 @@ impl PhaseRunner<'_> {
         // A healthcheck with a long interval delays a restart as much as it did the first start.
         let restart_time = self.start_time + self.start_time.min(self.system.info().start_timeout);
         let deadline = stages.now() + self.recovery.timeout.max(restart_time);
-        let unready = readiness::wait(self.system.nodes(), self.recovery.every_node, deadline, stages)?;
+        let unready = readiness::wait(&self.members(), self.recovery.every_node, deadline, stages)?;
         self.has_timed_out = !unready.is_empty();
         Ok(unready)
     }

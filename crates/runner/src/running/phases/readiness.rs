@@ -19,14 +19,15 @@ const MIN_PROBE_TIME: Duration = Duration::from_secs(3);
 /// Returns the nodes that are not ready at the deadline. Unless `every_node` is set, one ready node
 /// is enough.
 pub(super) fn wait(
-    nodes: usize,
+    nodes: &[NodeId],
     every_node: bool,
     deadline: Time,
     stages: &mut dyn Stages,
 ) -> Result<Vec<UnreadyNode>, RunError> {
-    let running = nodes - stages.stopped_by_damage().len();
+    let stopped = stages.stopped_by_damage();
+    let running = nodes.iter().filter(|node| !stopped.contains(node)).count();
     let is_enough = |unready: &[UnreadyNode]| unready.is_empty() || (!every_node && unready.len() < running);
-    let mut unready = probe(NodeId::all(nodes), deadline, stages)?;
+    let mut unready = probe(nodes.iter().copied(), deadline, stages)?;
     if is_enough(&unready) {
         return Ok(Vec::new());
     }

@@ -22,7 +22,7 @@ const MAX_VALUE_CHARACTERS: usize = 80;
 /// Reads the replicas until they agree or `recovery.timeout` has passed. `None` if fewer than two
 /// nodes are replicas.
 pub(super) fn compare(
-    nodes: usize,
+    nodes: &[NodeId],
     recovery: RecoverySettings,
     stages: &mut dyn Stages,
 ) -> Result<Option<ReplicasRecord>, RunError> {
@@ -69,7 +69,7 @@ struct LogRound {
 }
 
 fn read_logs(
-    nodes: usize,
+    nodes: &[NodeId],
     recovery: RecoverySettings,
     logs: &mut LogComparison,
     stages: &mut dyn Stages,
@@ -77,7 +77,7 @@ fn read_logs(
     let stopped = stages.stopped_by_damage();
     let mut errors = Vec::new();
     let mut read = 0;
-    for node in NodeId::all(nodes).filter(|node| nodes > 1 && !stopped.contains(node)) {
+    for node in nodes.iter().copied().filter(|node| nodes.len() > 1 && !stopped.contains(node)) {
         match stages.read_replica_log(node)? {
             Some(Ok(text)) => {
                 logs.add(node, &text);
@@ -94,7 +94,7 @@ fn read_logs(
 }
 
 fn compare_data(
-    nodes: usize,
+    nodes: &[NodeId],
     recovery: RecoverySettings,
     stages: &mut dyn Stages,
 ) -> Result<Option<ReplicasRecord>, RunError> {
@@ -107,7 +107,7 @@ fn compare_data(
     loop {
         let mut copies = Vec::new();
         let mut errors = Vec::new();
-        for node in NodeId::all(nodes).filter(|node| nodes > 1 && !stopped.contains(node)) {
+        for node in nodes.iter().copied().filter(|node| nodes.len() > 1 && !stopped.contains(node)) {
             match stages.read_replica(node)? {
                 Some(Ok(text)) => copies.push((node, parse(&text))),
                 Some(Err(why)) => errors.push(format!("the copy of {node} cannot be read: {}", error_excerpt(&why))),
@@ -138,7 +138,7 @@ fn compare_data(
 
 /// The same on a suspicion, as when the system does not serve. `None` unless the replicas differ.
 pub(super) fn find_difference(
-    nodes: usize,
+    nodes: &[NodeId],
     recovery: RecoverySettings,
     stages: &mut dyn Stages,
 ) -> Result<Option<ReplicasRecord>, RunError> {

@@ -20,6 +20,8 @@ use crate::plan::tap::{Exchange, Tap};
 use crate::reading::sessions;
 use crate::run_folder::folder::Folder;
 
+pub(super) mod node_calls;
+
 /// For how long after the start an operation is retried: a cluster may still be electing a leader.
 const RETRY_SPAN: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);

@@ -9,12 +9,13 @@ use base::units::show_duration;
 use report::FindingKind;
 
 use super::requests::NamedRequest;
-use super::wording::{quoted, sentence};
+use super::wording::{quoted, sentence, shortened};
 use super::{FailureFacts, fault_phrases};
 use crate::checking::analysis::timeline::RESTARTING;
-use crate::run_folder::record::FaultRecord;
+use crate::run_folder::record::{FaultRecord, LeaderOverlap};
 
 const MAX_FAULTS: usize = 2;
+const MAX_ERROR_CHARACTERS: usize = 200;
 /// A finding of the workload `api` goes on with a table of its requests and values.
 const MAX_SENTENCES_BESIDE_TABLE: usize = 2;
 /// Of a fault that ended earlier than this before the failure, the sentence says how much earlier.
@@ -108,6 +109,8 @@ pub(super) fn describe(facts: &FailureFacts<'_>, faults: &[&FaultRecord]) -> Str
         last_timing = Some(timing);
         last_phrase = phrase;
     }
+    sentences.extend(faults.iter().copied().filter_map(action_error));
+    sentences.extend(leader_overlap(facts).map(|overlap| facts.names.rename(&overlap.describe())));
     let others = facts.faults.iter().filter(|fault| fault.has_begun()).count() - faults.len();
     match others {
         0 if faults.is_empty() => sentences.push("no fault was injected".into()),
@@ -128,6 +131,17 @@ pub(super) fn describe(facts: &FailureFacts<'_>, faults: &[&FaultRecord]) -> Str
         sentences.truncate(MAX_SENTENCES_BESIDE_TABLE);
     }
     Vec::from_iter(sentences.iter().map(|text| sentence(text))).join(" ")
+}
+
+/// An action that has failed halfway may explain the failure.
+fn action_error(fault: &FaultRecord) -> Option<String> {
+    let error = fault.evidence.first().filter(|_| fault.kind == fault::ACTION.name && !fault.proven)?;
+    Some(shortened(error, MAX_ERROR_CHARACTERS))
+}
+
+/// The last time with several leaders that began before the failure showed.
+fn leader_overlap<'r>(facts: &FailureFacts<'r>) -> Option<&'r LeaderOverlap> {
+    facts.leader_overlaps.iter().rfind(|overlap| facts.span.is_none_or(|(_, to)| Time(overlap.start_ns) <= to))
 }
 
 fn is_down_at_first_request(facts: &FailureFacts<'_>, fault: &FaultRecord) -> bool {
@@ -174,13 +188,16 @@ fn timing(facts: &FailureFacts<'_>, fault: &FaultRecord) -> FaultTiming {
     let precedes_one = facts.requests.iter().any(|request| start < request.sent);
     // A request without a recorded end may have been under way when the fault began.
     let follows_answer = earlier().any(|request| !request.is_open());
+    // Such a node may have ended long before the request failed, and one that does not answer may still be running.
+    let is_undated_exit = facts.finding.kind == FindingKind::NodeExit && facts.finding.at.is_none();
+    let is_long_after = start.since(from) > AFTERMATH && !is_undated_exit;
     if facts.call_hit_by(fault).is_some() {
         FaultTiming::Meanwhile
     } else if has_ended_after(facts, fault) {
         FaultTiming::BeforeLastStart
-    } else if to == Time::MAX && (follows_answer || start.since(from) > AFTERMATH) {
+    } else if to == Time::MAX && (follows_answer || is_long_after) {
         FaultTiming::Later
-    } else if since_end > AFTERMATH {
+    } else if since_end > AFTERMATH && !is_undated_exit {
         FaultTiming::Earlier(from.since(start), overlap(facts).is_some())
     } else if !since_end.is_zero() || (start < from && is_destructive(fault)) {
         FaultTiming::Before

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use base::{NodeId, Time};
 use history::event::EventPair;
-use history::{Operation, Outcome, Phase};
+use history::{ErrorKind, Operation, Outcome, Phase};
 use measure::Objective;
 use report::{AnomalyType, BlamedRequest, Finding, FindingCategory, FindingKind, Recovery, RecoveryState};
 
@@ -80,7 +80,7 @@ fn example(run: &StoredRun, finding: &Finding) -> Option<usize> {
     }
     if finding.kind.category() == FindingCategory::Crash && finding.requests.is_empty() {
         let node = NodeId::all(run.record.nodes).find(|node| finding.field("node") == Some(&node.to_string()))?;
-        return start_of_outage(all.filter(|(_, it)| it.node == node));
+        return first_after_last_response(all.filter(|(_, it)| it.node == node));
     }
     let has_failed = |(_, it): &(usize, Operation)| !it.completion.is_answer();
     let mut of_load = all.filter(|(_, it)| it.phase == Phase::Load);
@@ -146,6 +146,27 @@ fn start_of_outage(operations: impl Iterator<Item = (usize, Operation)>) -> Opti
         }
     }
     failing_since.into_values().min()
+}
+
+/// The first operation after the last sign of life of its node. An error that the node has sent is such a sign,
+/// since a follower may refuse clients all the time. A broken connection shows an exit better than a timeout does.
+fn first_after_last_response(operations: impl Iterator<Item = (usize, Operation)>) -> Option<usize> {
+    let mut first_break = None;
+    let mut first_timeout = None;
+    let mut last_error = None;
+    for (index, operation) in operations {
+        match operation.completion.error {
+            ErrorKind::Unreachable | ErrorKind::Disconnected => _ = first_break.get_or_insert(index),
+            ErrorKind::Timeout | ErrorKind::Abandoned | ErrorKind::NeverSent => _ = first_timeout.get_or_insert(index),
+            _ => {
+                first_break = None;
+                first_timeout = None;
+                last_error = (!operation.completion.is_answer()).then_some(index);
+            }
+        }
+    }
+    // A client program may report any failure as an error of the system.
+    first_break.or(first_timeout).or(last_error)
 }
 
 /// The last read of what the first request has written to.

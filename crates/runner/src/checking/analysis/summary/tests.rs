@@ -83,6 +83,7 @@ fn summary_of(
         has_trials: false,
         has_moves: true,
         admin: &[],
+        leader_overlaps: &[],
         names: &names(),
     })
 }
@@ -275,6 +276,7 @@ fn fault_phrase(fault: &FaultRecord, facts: Vec<FaultFacts>) -> String {
         has_trials: false,
         has_moves: true,
         admin: &[],
+        leader_overlaps: &[],
         names: &names(),
     };
     fault_phrases::describe(&facts, fault)
