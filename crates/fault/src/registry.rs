@@ -28,6 +28,8 @@ pub static FAULTS: &[&FaultKind] = &[
     &crate::LOST_REPLY,
     &crate::HTTP_ERROR,
     &clock::CLOCK,
+    &crate::SLOW_CPU,
+    &crate::LOW_MEMORY,
     &slow_disk::SLOW_DISK,
     &full_disk::FULL_DISK,
     &failing_disk::FAILING_DISK,
@@ -100,6 +102,8 @@ pub enum Requirement {
     Clock,
     /// It can slow, fill and empty the disk of a node.
     Disk,
+    /// It can limit the CPU time or the memory of a node.
+    ResourceLimits,
     /// It runs with the rights of root.
     Root,
 }
@@ -111,6 +115,7 @@ impl fmt::Display for Requirement {
             Requirement::LinkRules => "rules on the links between nodes",
             Requirement::Clock => "control of the nodes' clocks",
             Requirement::Disk => "control of the nodes' disks",
+            Requirement::ResourceLimits => "control of the nodes' resource limits",
             Requirement::Root => "root",
         })
     }

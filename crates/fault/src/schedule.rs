@@ -418,7 +418,9 @@ impl<'k> Constraints<'k> {
         // An application has no quorum of its dependencies.
         let minority = (members.saturating_sub(1) / 2).max(usize::from(members < self.nodes));
         let disabling_kind = kinds.iter().find(|kind| {
-            kind.kind().needs.iter().any(|need| matches!(need, Requirement::ProcessControl | Requirement::Disk))
+            kind.kind().needs.iter().any(|need| {
+                matches!(need, Requirement::ProcessControl | Requirement::Disk | Requirement::ResourceLimits)
+            })
         });
         let wide_target = targets.iter().find(|target| target.max_nodes(members) > minority);
         if let (Some(kind), Some(target), false) = (disabling_kind, wide_target, self.beyond_quorum) {

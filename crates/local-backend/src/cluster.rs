@@ -30,6 +30,7 @@ use crate::commands::ChildCommands;
 use crate::dns::DnsFaults;
 use crate::nodes::LocalNodes;
 use crate::orchestration::OrchestratedFaults;
+use crate::pressure::PressureFaults;
 use crate::processes::failed;
 use crate::readiness::PendingReadiness;
 
@@ -59,7 +60,7 @@ pub(crate) struct LocalCluster<'a> {
 }
 
 /// The fault mechanisms of all backends that run by the wall clock.
-pub(crate) fn mechanisms<'a>() -> FaultMechanisms<LocalCluster<'a>> {
+pub(crate) fn mechanisms<'a>(deployed: &dyn LocalNodes, nodes: usize) -> FaultMechanisms<LocalCluster<'a>> {
     FaultMechanisms::new(vec![
         // It comes first, because a mechanism is asked again while a later one is still healing.
         Box::new(OrchestratedFaults),
@@ -68,6 +69,7 @@ pub(crate) fn mechanisms<'a>() -> FaultMechanisms<LocalCluster<'a>> {
         Box::new(DnsFaults),
         Box::new(CommandFaults::default()),
         Box::new(ByzantineFaults::default()),
+        Box::new(PressureFaults::new(deployed, nodes)),
     ])
 }
 

@@ -15,7 +15,7 @@ use testbed::{ClientNamespace, Framing, Guard, Loopback, LoopbackOptions, Namesp
 
 use crate::assertion_terminals::AssertionTerminals;
 use crate::launcher::node_exit;
-use crate::support::{unsupported, unsupported_when_attached};
+use crate::support::{NodeControllers, unsupported, unsupported_when_attached};
 use crate::{LocalBackend, Network};
 
 /// A system on its testbed.
@@ -34,6 +34,7 @@ pub(crate) struct DeployedSystem {
     pub left_out: Vec<SkippedFault>,
     /// Whether the nodes could use relays, and the plan has turned them off.
     pub bypasses_relays: bool,
+    pub controllers: NodeControllers,
     /// The user that nodes run as, if it differs from ours.
     pub user: Option<User>,
     pub tag: RunTag,
@@ -65,7 +66,7 @@ impl DeployedSystem {
         let supported = PreparedTestbed::make(backend.network, relayed && backend.relays, plan, guard, &ports)
             .and_then(|prepared| Ok((prepared.leave_out(plan, bypasses_relays)?, prepared)));
         refuse_missing(&plan.system, supported.as_ref().map(|(left_out, _)| &left_out[..]))?;
-        let (left_out, PreparedTestbed { mut testbed, layout, mut notes }) = supported?;
+        let (left_out, PreparedTestbed { mut testbed, layout, mut notes, controllers }) = supported?;
         let allowed_hosts = &plan.system.info().allowed_hosts;
         if testbed.name() != crate::NAMESPACES.name {
             refuse_stores(plan.system.deployment.outside_stores(), allowed_hosts, OPEN_LOOPBACK)?;
@@ -89,6 +90,7 @@ impl DeployedSystem {
             notes,
             left_out,
             bypasses_relays,
+            controllers,
             user,
             tag: guard.tag(),
             starts: Mutex::default(),
@@ -107,6 +109,7 @@ impl DeployedSystem {
             testbed: None,
             left_out: leave_out(plan, &|_, _| Some(unsupported_when_attached()))?,
             bypasses_relays: false,
+            controllers: NodeControllers::default(),
             site,
             clients: ClientNamespace::default(),
             name: "attached",
@@ -183,6 +186,7 @@ struct PreparedTestbed {
     layout: Layout,
     /// Notes on why this testbed is a fallback, if it is.
     notes: Vec<String>,
+    controllers: NodeControllers,
 }
 
 impl PreparedTestbed {
@@ -225,15 +229,21 @@ impl PreparedTestbed {
         ports: &[PortSpec],
     ) -> Result<PreparedTestbed, testbed::Error> {
         let layout = testbed.layout(plan.system.nodes(), ports)?;
-        Ok(PreparedTestbed { testbed: Box::new(testbed), layout, notes: Vec::new() })
+        let planned = crate::planned_controllers(plan);
+        let nodes = Vec::from_iter(NodeId::all(plan.system.nodes()));
+        let obstacles = testbed.nodes().create_control_groups(&nodes, &planned);
+        let controllers = NodeControllers { planned, obstacles };
+        Ok(PreparedTestbed { testbed: Box::new(testbed), layout, notes: Vec::new(), controllers })
     }
 
     /// Takes the faults that this testbed cannot inject out of the plan. `bypassed`: the plan has
     /// turned the relays off.
     fn leave_out(&self, plan: &mut RunPlan, bypassed: bool) -> Result<Vec<SkippedFault>, RunError> {
         let capabilities = self.testbed.capabilities();
-        let left_out =
-            leave_out(plan, &|injection, plan| unsupported(&capabilities, bypassed, injection, &plan.system));
+        let left_out = leave_out(plan, &|injection, plan| {
+            unsupported(&capabilities, bypassed, injection, &plan.system)
+                .or_else(|| self.controllers.obstacle(injection))
+        });
         left_out.map_err(|refused| match refused {
             RunError::Unavailable(text) => RunError::Unavailable([&self.notes[..], &[text]].concat().join("\n")),
             other => other,

@@ -34,6 +34,7 @@ mod node_users;
 mod nodes;
 mod orchestration;
 mod pending_heals;
+mod pressure;
 mod processes;
 mod readiness;
 mod run;
@@ -47,10 +48,11 @@ mod usage;
 pub use launcher::{exit_hint, node_exit, not_ready};
 pub use load_agents::{AGENT_KIND, serve_as_agent};
 pub use nodes::{
-    ClientPlacement, DelayedLogs, DnsControl, FlowControl, HealthChecks, HostProcesses, LinkTraffic, LocalNodes,
-    Orchestrator, ResourceMeter, Services, TappedNetwork,
+    ClientPlacement, DelayedLogs, DnsControl, FlowControl, HealthChecks, HostProcesses, LimitControl, LinkTraffic,
+    LocalNodes, Orchestrator, ResourceMeter, Services, TappedNetwork,
 };
 pub use pending_heals::{HealCommand, PendingHeal};
+pub use pressure::planned_controllers;
 pub use run::run_nodes;
 pub use sampler::folder_size;
 
@@ -67,12 +69,12 @@ pub const LOOPBACK: BackendKind = {
     kind
 };
 
-/// [`BackendKind::faults`] of all backends that share [`run_nodes`].
-pub const MECHANISM_FAULTS: &[&fault::FaultKind] = &[&fault::ACTION];
+/// [`BackendKind::faults`] of the backends that share [`run_nodes`] and implement [`LimitControl`].
+pub const MECHANISM_FAULTS: &[&fault::FaultKind] = &[&fault::ACTION, &fault::SLOW_CPU, &fault::LOW_MEMORY];
 
-/// The same for those that implement [`FlowControl`].
+/// The same for those that also implement [`FlowControl`].
 pub const FLOW_AND_MECHANISM_FAULTS: &[&fault::FaultKind] =
-    &[&fault::ACTION, &fault::RESET, &fault::LOST_REPLY, &fault::HTTP_ERROR];
+    &[&fault::ACTION, &fault::RESET, &fault::LOST_REPLY, &fault::HTTP_ERROR, &fault::SLOW_CPU, &fault::LOW_MEMORY];
 
 /// The registry entry of `testbed = "namespaces"`.
 pub const NAMESPACES: BackendKind = with_regions(BackendKind::new(

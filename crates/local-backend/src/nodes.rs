@@ -11,8 +11,8 @@ use sut::{RunError, Site, System};
 use testbed::{ClientNamespace, RunTag};
 
 pub use self::capabilities::{
-    ClientPlacement, DelayedLogs, DnsControl, FlowControl, HealthChecks, HostProcesses, LinkTraffic, Orchestrator,
-    ResourceMeter, Services, TappedNetwork,
+    ClientPlacement, DelayedLogs, DnsControl, FlowControl, HealthChecks, HostProcesses, LimitControl, LinkTraffic,
+    Orchestrator, ResourceMeter, Services, TappedNetwork,
 };
 
 mod capabilities;
@@ -85,6 +85,11 @@ pub trait LocalNodes: Sync {
 
     /// See [`DnsControl`].
     fn as_dns_control(&self) -> Option<&dyn DnsControl> {
+        None
+    }
+
+    /// See [`LimitControl`].
+    fn as_limit_control(&self) -> Option<&dyn LimitControl> {
         None
     }
 

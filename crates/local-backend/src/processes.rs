@@ -10,12 +10,14 @@ use runner::logs::NodeExit;
 use runner::startup::start_cluster;
 use runner::{FaultEvidence, PacketTraffic, Stop, Traffic, Unsupported};
 use sut::{RunError, Site, System};
-use testbed::{ClientNamespace, Evidence, Footprint, LinkChange, PacketTap, RunTag, Testbed};
+use testbed::{
+    ClientNamespace, Evidence, Footprint, LinkChange, NodeLimit, PacketTap, PressureCounters, RunTag, Testbed,
+};
 
 use crate::deploy::DeployedSystem;
 use crate::launcher::LocalLauncher;
 use crate::nodes::{
-    ClientPlacement, FlowControl, HostProcesses, LinkTraffic, LocalNodes, ResourceMeter, TappedNetwork,
+    ClientPlacement, FlowControl, HostProcesses, LimitControl, LinkTraffic, LocalNodes, ResourceMeter, TappedNetwork,
 };
 use crate::support::{unsupported, unsupported_when_attached};
 
@@ -40,7 +42,8 @@ impl LocalNodes for DeployedSystem {
 
     fn prepare_fault(&self, system: &System, injection: &Injection) -> Option<Unsupported> {
         match self.testbed() {
-            Some(testbed) => unsupported(&testbed.capabilities(), self.bypasses_relays, injection, system),
+            Some(testbed) => unsupported(&testbed.capabilities(), self.bypasses_relays, injection, system)
+                .or_else(|| self.controllers.obstacle(injection)),
             None => Some(unsupported_when_attached()),
         }
     }
@@ -95,6 +98,10 @@ impl LocalNodes for DeployedSystem {
 
     fn as_flow_control(&self) -> Option<&dyn FlowControl> {
         Some(self)
+    }
+
+    fn as_limit_control(&self) -> Option<&dyn LimitControl> {
+        self.controllers.has_any().then_some(self)
     }
 
     fn as_host_processes(&self) -> Option<&dyn HostProcesses> {
@@ -156,6 +163,16 @@ impl FlowControl for DeployedSystem {
 
     fn port(&self, node: NodeId, name: &str) -> Option<u16> {
         Some(self.site.layout.address(node, name)?.port())
+    }
+}
+
+impl LimitControl for DeployedSystem {
+    fn begin_limit(&self, fault: u32, node: NodeId, limit: NodeLimit) -> Result<String, String> {
+        self.testbed().ok_or(ATTACHED)?.nodes().begin_limit(fault, node, limit).map_err(|error| error.to_string())
+    }
+
+    fn end_limit(&self, fault: u32, node: NodeId) -> Result<PressureCounters, String> {
+        self.testbed().ok_or(ATTACHED)?.nodes().end_limit(fault, node).map_err(|error| error.to_string())
     }
 }
 

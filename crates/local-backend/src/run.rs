@@ -348,7 +348,7 @@ impl LocalRun<'_> {
             readiness: BTreeMap::new(),
             scrapes: BTreeMap::new(),
             member_call: None,
-            mechanisms: crate::cluster::mechanisms(),
+            mechanisms: crate::cluster::mechanisms(deployed, system.nodes()),
             commands: ChildCommands::new(self.foreground.clone()),
             restarts: BTreeMap::new(),
             has_requests: false,

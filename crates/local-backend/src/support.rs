@@ -1,10 +1,12 @@
 //! Decides which faults can be injected into processes on this machine.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use base::NodeId;
 use fault::{ClusterView, FaultAction, Injection, Requirement};
 use runner::Unsupported;
 use sut::{Launch, System};
-use testbed::{Capability, Namespaces};
+use testbed::{Capability, Controller, Namespaces};
 
 /// Why a testbed with these capabilities cannot inject a fault. `bypassed`: the nodes could use
 /// relays, and the plan has turned them off.
@@ -41,6 +43,35 @@ pub(crate) fn unsupported(
     } else {
         Unsupported::new(&lack.why, &lack.hint)
     })
+}
+
+/// The controllers for which the nodes were to get control groups, and why some are missing.
+#[derive(Default)]
+pub(crate) struct NodeControllers {
+    pub planned: BTreeSet<Controller>,
+    pub obstacles: BTreeMap<Controller, String>,
+}
+
+impl NodeControllers {
+    pub fn has_any(&self) -> bool {
+        self.planned.len() > self.obstacles.len()
+    }
+
+    /// Why a fault cannot limit the nodes, if it would have to.
+    pub fn obstacle(&self, injection: &Injection) -> Option<Unsupported> {
+        let controller = Controller::of_fault(&injection.spec)?;
+        if !self.planned.contains(&controller) {
+            let reason = "the nodes were started without control groups of their own";
+            return Some(Unsupported::new(reason, "put a fault of this kind into the plan"));
+        }
+        let hint = match controller {
+            Controller::Cpu => {
+                "run it as root with a writable /sys/fs/cgroup, or in virtual time: `--set testbed=virtual`"
+            }
+            Controller::Memory => "run it as root with a writable /sys/fs/cgroup",
+        };
+        self.obstacles.get(&controller).map(|reason| Unsupported::new(reason, hint))
+    }
 }
 
 /// Whether network namespaces can inject a fault.

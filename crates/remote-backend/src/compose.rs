@@ -8,12 +8,13 @@
 //! - `egress` blocks connections to outside hosts before any container starts.
 //! - `containers` is driven by the local backend's run loop. It injects faults through the Docker
 //!   engine and through the packet rules of the crate's `filter`.
+//! - `limits` puts containers under CPU and memory pressure.
 
 use deployments::compose::{ComposeProject, ComposeSystem};
 use fault::{Injection, Requirement};
 use runner::{Backend, BackendKind, Journal, RunPlan, Stop, Unsupported, leave_out};
 use sut::{RunError, System, Transport};
-use testbed::DockerProject;
+use testbed::{Controller, DockerProject};
 
 pub use self::packets::proc_table_number;
 
@@ -24,6 +25,7 @@ mod engine;
 mod exec;
 mod fixture;
 mod launcher;
+mod limits;
 mod listener;
 mod localhost;
 mod mounts;
@@ -40,8 +42,15 @@ use containers::ComposeNodes;
 use tools::HostTools;
 
 /// The kinds of faults that only a mechanism can inject.
-const MECHANISM_FAULTS: &[&fault::FaultKind] =
-    &[&fault::ACTION, &fault::RESET, &fault::LOST_REPLY, &fault::HTTP_ERROR, &fault::DNS];
+const MECHANISM_FAULTS: &[&fault::FaultKind] = &[
+    &fault::ACTION,
+    &fault::RESET,
+    &fault::LOST_REPLY,
+    &fault::HTTP_ERROR,
+    &fault::DNS,
+    &fault::SLOW_CPU,
+    &fault::LOW_MEMORY,
+];
 
 /// The registry entry of `testbed = "compose"`.
 pub const BACKEND: BackendKind = {
@@ -129,6 +138,9 @@ fn unsupported(
     project: &ComposeProject,
     no_filter: &dyn Fn() -> Option<Unsupported>,
 ) -> Option<Unsupported> {
+    if let Some(controller) = Controller::of_fault(&injection.spec) {
+        return limits::obstacle(controller);
+    }
     let hint = "describe the system by commands (`kind = \"command\"`), or take the fault out";
     let mut needs = injection.spec.kind.needs.iter();
     if let Some(need) = needs.find(|need| !matches!(need, Requirement::ProcessControl | Requirement::LinkRules)) {

@@ -69,8 +69,7 @@ const MECHANISM_FAULTS: &[&fault::FaultKind] = &[
 
 /// The registry entry of `testbed = "kubernetes"`.
 pub const BACKEND: BackendKind = {
-    let about =
-        "pods of a cluster, for systems of the kind `kubernetes`; the faults of Compose, and those of Kubernetes";
+    let about = "pods of a cluster, for systems of the kind `kubernetes`; kill, pause, network faults, and the faults of Kubernetes";
     let mut kind = BackendKind::new("kubernetes", about, |plan, _| Box::new(KubernetesSettings::from_plan(plan)));
     kind.sections = &[settings::SECTION];
     kind.transports = &[Transport::Pods];

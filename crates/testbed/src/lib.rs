@@ -10,6 +10,8 @@
 //! - [`Registry`]: records what each run has changed on the machine, so that it is cleaned up when
 //!   the run ends, panics or is killed.
 //! - [`DockerProject`]: the containers, volumes, networks and images of a run.
+//! - [`NodeLimits`]: lowers the CPU and memory limits of a node's [`ControlGroup`].
+//! - [`UndoShell`]: undoes changes when this process is killed.
 //! - [`Footprint`]: a node's memory, open files, threads and CPU time.
 //! - [`ProcessorMeter`]: how a run shares the processors with other work.
 //! - [`PacketTap`], [`ThreadSampler`]: the segments of a run's network, and what its nodes wait for.
@@ -19,6 +21,7 @@
 //! - [`nftables`]: rules that drop and count packets, for containers and other hosts.
 
 pub mod child;
+mod control_groups;
 mod cpu_account;
 mod docker;
 pub mod egress;
@@ -42,9 +45,11 @@ mod tap;
 #[allow(clippy::module_inception)]
 mod testbed;
 mod threads;
+mod undo_shell;
 mod unread;
 mod user;
 
+pub use control_groups::{ControlGroup, Controller, NodeLimit, NodeLimits, PressureCounters};
 pub use docker::{DockerProject, EngineNetwork, command_output};
 pub use error::{Error, install};
 pub use evidence::{Evidence, Exit, NodeNumber};
@@ -63,5 +68,6 @@ pub use sut::{Layout, LinkCounters, NodeAddress, NodeSpec, PortSpec};
 pub use tap::PacketTap;
 pub use testbed::{Capability, ClientNamespace, Limitation, LinkChange, Testbed};
 pub use threads::ThreadSampler;
+pub use undo_shell::UndoShell;
 pub use unread::{SocketRow, unread_connections};
 pub use user::{User, is_root, let_pass};

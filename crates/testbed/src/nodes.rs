@@ -12,6 +12,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use base::NodeId;
 use rustix::process::Signal;
 
+use crate::control_groups::{NodeGroups, NodeLimits};
 use crate::cpu_account::CpuAccount;
 use crate::error::{Error, IoContext, Result};
 use crate::evidence::{Evidence, Exit};
@@ -23,6 +24,7 @@ use crate::user::User;
 use sut::{NodeProgram, NodeSpec};
 
 mod footprint;
+mod limits;
 
 pub use footprint::{Footprint, ProcessTreeMeter, proc_field};
 
@@ -42,6 +44,9 @@ pub struct Nodes {
     hides_sockets: bool,
     /// The processes that belonged to no node at the last scan, by pid and start time.
     unowned: BTreeSet<(u32, u64)>,
+    /// Dropped before the groups that it changes.
+    limits: NodeLimits,
+    groups: NodeGroups,
 }
 
 #[derive(Default)]
@@ -73,6 +78,8 @@ impl Nodes {
             user: None,
             hides_sockets: false,
             unowned: BTreeSet::new(),
+            limits: NodeLimits::default(),
+            groups: NodeGroups::default(),
         })
     }
 
@@ -92,11 +99,12 @@ impl Nodes {
         self.hides_sockets = true;
     }
 
-    fn confinement(&self, node: NodeId) -> Confinement {
+    fn confinement(&self, node: NodeId) -> Result<Confinement> {
         let network = self.networks.get(&node).map(|(network, _)| network.clone());
         let own_networks = Vec::from_iter(self.networks.values().map(|(_, inode)| *inode));
         let sockets = (self.hides_sockets && network.is_some()).then(|| HiddenSockets::find(&own_networks));
-        Confinement { network, user: self.user.clone(), sockets: sockets.unwrap_or_default() }
+        let control_groups = self.groups.entrances(node).context(|| format!("open the control groups of {node}"))?;
+        Ok(Confinement { network, user: self.user.clone(), sockets: sockets.unwrap_or_default(), control_groups })
     }
 
     pub(crate) fn start(&mut self, node: NodeId, spec: &NodeSpec) -> Result<Evidence> {
@@ -123,7 +131,7 @@ impl Nodes {
         }
         let commands = programs.iter().map(|it| self.command(node, &it.spec, starts)).collect::<Result<Vec<_>>>()?;
         for (index, (program, command)) in programs.iter().zip(commands).enumerate() {
-            let spawned = self.supervisor.spawn(command, self.confinement(node));
+            let spawned = self.supervisor.spawn(command, self.confinement(node)?);
             let child = spawned.context(|| format!("start {node} with `{}`", program.spec.program.display()))?;
             let process = Process::look(child.id());
             let slot = self.slots.entry(node).or_default();

@@ -323,6 +323,8 @@ pub(crate) struct StateFile {
     pub ports: Vec<u16>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub docker: Vec<DockerProject>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub control_groups: Vec<PathBuf>,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -344,6 +346,7 @@ impl StateFile {
             temporary: Vec::new(),
             ports: Vec::new(),
             docker: Vec::new(),
+            control_groups: Vec::new(),
         })
     }
 
@@ -422,6 +425,9 @@ fn undo(entry: &StateFile, path: &Path) -> SweepReport {
     let mut swept = SweepReport { run: entry.run.clone(), done: Vec::new(), left: Vec::new() };
     kill_processes(entry, &mut swept);
     entry.docker.iter().for_each(|project| project.remove(&mut swept));
+    for group in &entry.control_groups {
+        swept.note(format!("removed the control group `{}`", group.display()), ignore_not_found(fs::remove_dir(group)));
+    }
     for name in &entry.namespaces {
         swept.note(format!("deleted namespace `{name}`"), delete_namespace(name));
     }

@@ -4,6 +4,7 @@
 //! forked by a thread that lives as long as the testbed, and the kernel kills them however assize
 //! dies.
 
+use std::fs::File;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::process::CommandExt;
@@ -30,6 +31,8 @@ pub(crate) struct Confinement {
     pub network: Option<Arc<OwnedFd>>,
     pub user: Option<User>,
     pub sockets: HiddenSockets,
+    /// The `cgroup.procs` of each control group that it joins.
+    pub control_groups: Vec<File>,
 }
 
 struct SpawnRequest {
@@ -69,13 +72,17 @@ impl Drop for Supervisor {
     }
 }
 
-fn spawn(mut command: Command, Confinement { network, user, sockets }: Confinement) -> io::Result<Child> {
+fn spawn(mut command: Command, confinement: Confinement) -> io::Result<Child> {
+    let Confinement { network, user, sockets, control_groups } = confinement;
     let parent_pid = std::process::id();
     // SAFETY: the closure runs between fork and exec and makes system calls only: it neither
     // allocates nor takes locks.
     unsafe {
         command.pre_exec(move || {
             rustix::process::setsid()?;
+            for group in &control_groups {
+                rustix::io::write(group, b"0")?;
+            }
             if let Some(network) = &network {
                 rustix::thread::move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))?;
             }

@@ -68,6 +68,8 @@ methods! {
     publish_port(&mut Self, SocketAddrV4, SocketAddrV4);
     begin_dns_fault(&mut Self, u32, usize, fault::DnsAnswer);
     end_dns_fault(&mut Self, u32, usize) -> u64;
+    begin_cpu_quota(&mut Self, u32, usize, fault::SlowCpu) -> f64;
+    end_cpu_quota(&mut Self, u32, usize) -> fault::Throttling;
     lookups(&Self) -> Vec<(usize, usize)>;
     share_files(&mut Self, usize, usize);
     set_peers(&mut Self, usize, std::collections::BTreeMap<String, Vec<usize>>) -> io::Result<()>;

@@ -50,6 +50,7 @@ mod replicas;
 mod reset;
 mod sandbox;
 mod scrapes;
+mod slow_cpu;
 
 /// The nodes of a virtual run.
 pub(crate) struct VirtualCluster<'a> {
@@ -166,6 +167,7 @@ impl<'a> VirtualCluster<'a> {
             mechanisms: FaultMechanisms::new(vec![
                 Box::new(action::Actions),
                 Box::new(hold::Holds),
+                Box::new(slow_cpu::SlowCpus),
                 Box::new(kill_process::ProcessKills),
                 Box::new(runner::FlowFaults::default()),
                 Box::new(failing_disk::FailingDisks::default()),

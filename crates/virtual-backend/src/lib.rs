@@ -100,6 +100,7 @@ const MECHANISM_FAULTS: &[&fault::FaultKind] = &[
     &fault::KILL_PROCESS,
     &fault::DNS,
     &fault::NEW_ADDRESS,
+    &fault::SLOW_CPU,
 ];
 
 /// The registry entry of `testbed = "virtual"`.

@@ -96,6 +96,7 @@ mod plans;
 mod positive_evidence;
 mod postgres;
 mod power;
+mod pressure;
 mod private_copies;
 mod private_files;
 mod private_runs;

@@ -90,6 +90,7 @@ pub(crate) enum Needs {
     Nothing,
     SeveralNodes,
     VirtualTime,
+    RealTime,
     Actions,
     /// `system.members`.
     Members,

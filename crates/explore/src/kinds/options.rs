@@ -57,6 +57,16 @@ pub(super) fn rolling_restart(plan: &BasePlan, rng: &mut Rng) -> FaultOptions {
     options
 }
 
+/// Without a share the node gets half of what it uses, so it falls behind. The small shares nearly stop it.
+pub(super) fn slow_cpu(_: &BasePlan, rng: &mut Rng) -> FaultOptions {
+    let share = *rng.pick(&[None, None, Some("1%"), Some("0.1%")]);
+    share.map_or_else(FaultOptions::new, |share| options([("share", quoted(share))]))
+}
+
+pub(super) fn low_memory(_: &BasePlan, rng: &mut Rng) -> FaultOptions {
+    options([("loss", percent(10..=70, rng))])
+}
+
 pub(super) fn slow_disk(_: &BasePlan, rng: &mut Rng) -> FaultOptions {
     options([("times", rng.pick(&[10, 100]).to_string())])
 }

@@ -42,6 +42,8 @@ pub(crate) const KINDS: &[Kind] = &[
     &ROLLOUT,
     &SCALE,
     &MEMBERS,
+    &SLOW_CPU,
+    &LOW_MEMORY,
 ];
 
 // The lengths in a sweep, in milliseconds.
@@ -284,6 +286,35 @@ const CLOCK: KindProfile = KindProfile {
     sweep: Some(SweepProfile { interval: 12, lengths_ms: &[USUAL], options_in_turn: None }),
     failpoint_weight: None,
     milder: None,
+};
+
+const SLOW_CPU: KindProfile = KindProfile {
+    fault: &fault::SLOW_CPU,
+    default_if: &[Scheduled],
+    since: 0,
+    needs: Needs::Nothing,
+    targets: Targets::Nodes,
+    overlap: Overlap::Any,
+    crash: None,
+    restarts: false,
+    causes_failover: false,
+    weight: 1,
+    lengths: Lengths::MostlyLong,
+    needs_gaps: true,
+    options: options::slow_cpu,
+    sweep: Some(SweepProfile { interval: 12, lengths_ms: &[MANY_REQUESTS], options_in_turn: None }),
+    failpoint_weight: None,
+    milder: None,
+};
+
+const LOW_MEMORY: KindProfile = KindProfile {
+    fault: &fault::LOW_MEMORY,
+    needs: Needs::RealTime,
+    // The kernel may kill the node, which `faults.max_down` does not count.
+    overlap: Overlap::Nothing,
+    restarts: true,
+    options: options::low_memory,
+    ..SLOW_CPU
 };
 
 pub(crate) const SLOW_DISK: KindProfile = KindProfile {

@@ -120,6 +120,7 @@ fn why_unusable(name: &str, plan: &RunPlan) -> &'static str {
         Needs::Actions if !has_effect(kind, plan) => "the system has no actions",
         Needs::Members if !has_effect(kind, plan) => "it needs `system.members`",
         Needs::Pods if !has_effect(kind, plan) => "it needs Kubernetes",
+        Needs::RealTime if !has_effect(kind, plan) => "it needs real time",
         _ if !has_effect(kind, plan) || lacks_disk_control(kind, plan) => "it needs virtual time",
         _ => "it destroys data, and this system needs every disk",
     }
@@ -160,6 +161,7 @@ fn has_effect(kind: Kind, plan: &RunPlan) -> bool {
         Needs::Nothing => true,
         Needs::SeveralNodes => plan.system.nodes() > 1,
         Needs::VirtualTime => is_traced(plan),
+        Needs::RealTime => !is_traced(plan),
         Needs::Actions => !plan.system.actions().is_empty(),
         Needs::Members => plan.system.info().members.is_some(),
         Needs::Pods => has_pods(plan),
@@ -169,7 +171,9 @@ fn has_effect(kind: Kind, plan: &RunPlan) -> bool {
 /// A rollout takes the place of a rolling restart. Processes and links are in reach only with an agent.
 fn is_possible_on_pods(kind: Kind, plan: &RunPlan) -> bool {
     let has_agent = plan.settings.document().root().section("kubernetes").get("agent") == Some(true);
-    matches!(kind.needs, Needs::Pods | Needs::Actions) || (has_agent && *kind != kinds::ROLLING_RESTART)
+    let is_possible_with_agent =
+        *kind != kinds::ROLLING_RESTART && !kind.fault.needs.contains(&Requirement::ResourceLimits);
+    matches!(kind.needs, Needs::Pods | Needs::Actions) || (has_agent && is_possible_with_agent)
 }
 
 fn has_pods(plan: &RunPlan) -> bool {

@@ -11,7 +11,7 @@ use fault::{CallFilter, DnsAnswer, Flow};
 use runner::startup::NotReady;
 use runner::{FaultEvidence, HostCommand, PacketTraffic, ResolvedFault, Traffic};
 use sut::Site;
-use testbed::{ClientNamespace, Footprint, PacketTap};
+use testbed::{ClientNamespace, Footprint, NodeLimit, PacketTap, PressureCounters};
 
 /// Nodes whose clients have network namespaces of their own.
 pub trait ClientPlacement {
@@ -85,6 +85,22 @@ pub trait DnsControl {
     /// # Errors
     /// Why the fault could not be ended.
     fn end_dns_fault(&self, fault: u32, node: NodeId) -> Result<u64, String>;
+}
+
+/// Nodes whose CPU time and memory can be limited.
+pub trait LimitControl {
+    /// Lowers a limit of a node for a fault, and describes the new limit.
+    ///
+    /// # Errors
+    /// Why the limit could not be set.
+    fn begin_limit(&self, fault: u32, node: NodeId, limit: NodeLimit) -> Result<String, String>;
+
+    /// Ends that, and returns what the kernel has counted meanwhile. It is called even if the limit
+    /// could not be set.
+    ///
+    /// # Errors
+    /// Why the limit could not be restored.
+    fn end_limit(&self, fault: u32, node: NodeId) -> Result<PressureCounters, String>;
 }
 
 /// Nodes whose logs are not written straight into the run folder.

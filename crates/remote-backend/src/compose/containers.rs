@@ -17,7 +17,8 @@ use base::thread::{in_parallel, lock};
 use deployments::compose::{ComposeProject, ComposeSystem};
 use fault::{CallFilter, DnsAnswer, FaultAction, Flow, Injection, Requirement};
 use local_backend::{
-    DelayedLogs, DnsControl, FlowControl, HealthChecks, LinkTraffic, LocalNodes, ResourceMeter, Services, TappedNetwork,
+    DelayedLogs, DnsControl, FlowControl, HealthChecks, LimitControl, LinkTraffic, LocalNodes, ResourceMeter, Services,
+    TappedNetwork,
 };
 use runner::folder::short_path;
 use runner::logs::NodeExit;
@@ -30,6 +31,7 @@ use testbed::{Footprint, Guard, ProcessTreeMeter, RunTag};
 use crate::compose::egress::EgressFilter;
 use crate::compose::engine::{self, ContainerState};
 use crate::compose::launcher::ComposeLauncher;
+use crate::compose::limits::ContainerLimits;
 use crate::compose::localhost::LocalhostPorts;
 use crate::compose::networks::ProjectNetworks;
 use crate::compose::packets::PacketMeter;
@@ -68,6 +70,7 @@ pub(crate) struct ComposeNodes<'a> {
     pub replaced_logs: Mutex<BTreeMap<String, ReplacedLog>>,
     /// The services in which a command was started since they were last paused.
     pub exec_services: Mutex<BTreeSet<String>>,
+    pub(super) limits: Mutex<ContainerLimits>,
 }
 
 /// The state of a node that is kept between faults.
@@ -151,6 +154,7 @@ impl<'a> ComposeNodes<'a> {
             restart_log: Mutex::default(),
             replaced_logs: Mutex::default(),
             exec_services: Mutex::default(),
+            limits: Mutex::default(),
         };
         Ok((nodes, notes))
     }
@@ -244,6 +248,11 @@ impl<'a> ComposeNodes<'a> {
         tracked
     }
 
+    /// The states of a node's containers, as the engine has them now.
+    pub(super) fn current_states(&self, node: NodeId) -> Vec<ContainerState> {
+        self.refresh()[node.index()].states.clone()
+    }
+
     /// Calls `docker` once for all containers of these nodes.
     fn docker(&self, arguments: &[&str], nodes: &[NodeId]) -> Result<String, testbed::Error> {
         let services = nodes.iter().flat_map(|node| &self.services[node.index()]);
@@ -280,8 +289,9 @@ impl<'a> ComposeNodes<'a> {
         nodes.iter().map(evidence).collect()
     }
 
-    /// Samples the CPU time of these nodes before their processes exit.
+    /// Samples the CPU time and the counters of these nodes before their processes exit.
     fn before_stop(&self, nodes: &[NodeId]) {
+        lock(&self.limits).groups.sample();
         let mut tracked = lock(&self.tracked);
         for node in nodes {
             tracked[node.index()].footprint(*node);
@@ -502,6 +512,10 @@ impl LocalNodes for ComposeNodes<'_> {
         Some(self)
     }
 
+    fn as_limit_control(&self) -> Option<&dyn LimitControl> {
+        Some(self)
+    }
+
     fn as_delayed_logs(&self) -> Option<&dyn DelayedLogs> {
         Some(self)
     }
@@ -598,6 +612,7 @@ impl ResourceMeter for ComposeNodes<'_> {
     fn footprints(&self) -> Vec<Footprint> {
         // A filter that cannot be entered fails the next fault.
         drop(self.follow_restarts());
+        lock(&self.limits).groups.sample();
         let mut tracked = lock(&self.tracked);
         NodeId::all(tracked.len()).filter_map(|node| tracked[node.index()].footprint(node)).collect()
     }

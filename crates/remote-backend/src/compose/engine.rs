@@ -130,12 +130,29 @@ pub(crate) fn inspect<'a>(
 /// The codes of a container's latest exits, the last one first. A restart clears the code in its state,
 /// and the engine keeps only a few hundred events, so call this soon.
 pub(crate) fn latest_exit_codes(docker: &DockerProject, container: &ContainerState) -> Vec<i32> {
-    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
-    let until = format!("--until={}.{:09}", now.as_secs(), now.subsec_nanos());
+    let until = format!("--until={}", timestamp(SystemTime::now()));
     let filter = format!("--filter=container={}", container.id);
     let format = "--format={{.Actor.Attributes.exitCode}}";
     let codes = docker.run(["events", "--since=1", &until, &filter, "--filter=event=die", format]);
     codes.unwrap_or_default().lines().rev().filter_map(|code| code.parse().ok()).collect()
+}
+
+/// Whether the kernel has killed a process of a container for lack of memory since a time. A restart
+/// clears that in the container's state, so the engine's events count too.
+pub(crate) fn ran_out_of_memory(docker: &DockerProject, container: &ContainerState, since: SystemTime) -> bool {
+    if container.out_of_memory && container.finished.is_some_and(|finished| finished >= since) {
+        return true;
+    }
+    let since = format!("--since={}", timestamp(since));
+    let until = format!("--until={}", timestamp(SystemTime::now()));
+    let filter = format!("--filter=container={}", container.id);
+    docker.run(["events", &since, &until, &filter, "--filter=event=oom"]).is_ok_and(|events| !events.trim().is_empty())
+}
+
+/// A time as `docker events` takes it.
+fn timestamp(time: SystemTime) -> String {
+    let unix = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    format!("{}.{:09}", unix.as_secs(), unix.subsec_nanos())
 }
 
 /// Writes a service's output, across all restarts, into a file, after that of its `earlier` containers.

@@ -121,6 +121,8 @@ impl HostSession {
                 reply(processes()?.set_up(node, &folders, &files, command))
             }
             Request::Control(node, action) => reply(processes()?.control(node, action)),
+            Request::BeginLimit { fault, node, limit } => reply(processes()?.begin_limit(fault, node, limit)),
+            Request::EndLimit { fault, node } => reply(processes()?.end_limit(fault, node)),
             Request::Inspect(node) => reply(Ok::<_, String>(processes()?.inspect(node))),
             Request::Measure => reply(Ok::<_, String>(processes()?.measure())),
             Request::Run { line, limit } => reply(command::run_line(&line, &processes()?.env, limit)),
@@ -136,6 +138,7 @@ impl HostSession {
         let mut check = check::check(&system, plan, &self.guard.tag())?;
         if check.missing.is_empty() {
             let processes = HostProcesses::new(&self.guard, &self.folder, system, plan, path, &mut check.notes)?;
+            check.no_limits = processes.create_control_groups(plan);
             self.processes.get_or_init(|| processes);
         }
         Ok(check)

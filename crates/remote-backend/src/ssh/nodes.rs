@@ -9,13 +9,13 @@ use std::time::{Duration, Instant};
 use base::NodeId;
 use base::thread::{in_parallel, lock};
 use fault::FaultAction;
-use local_backend::{DelayedLogs, LinkTraffic, LocalNodes, ResourceMeter, node_exit};
+use local_backend::{DelayedLogs, LimitControl, LinkTraffic, LocalNodes, ResourceMeter, node_exit};
 use runner::logs::NodeExit;
 use runner::startup::{NotReady, StartHistory, start_cluster};
 use runner::{FaultEvidence, RunPlan, Stop, Traffic};
 use serde::de::DeserializeOwned;
 use sut::{NodeProgram, RunError, Site, System};
-use testbed::{Exit, Footprint, RunTag};
+use testbed::{Exit, Footprint, NodeLimit, PressureCounters, RunTag};
 
 use crate::connection::HostConnection;
 use crate::ssh::launcher::RemoteLauncher;
@@ -213,6 +213,10 @@ impl LocalNodes for RemoteNodes {
         Some(self)
     }
 
+    fn as_limit_control(&self) -> Option<&dyn LimitControl> {
+        Some(self)
+    }
+
     fn as_delayed_logs(&self) -> Option<&dyn DelayedLogs> {
         Some(self)
     }
@@ -232,6 +236,16 @@ impl LinkTraffic for RemoteNodes {
             total.delayed += count.delayed;
         }
         traffic
+    }
+}
+
+impl LimitControl for RemoteNodes {
+    fn begin_limit(&self, fault: u32, node: NodeId, limit: NodeLimit) -> Result<String, String> {
+        self.host(node).call(&Request::BeginLimit { fault, node: node.0, limit })
+    }
+
+    fn end_limit(&self, fault: u32, node: NodeId) -> Result<PressureCounters, String> {
+        self.host(node).call(&Request::EndLimit { fault, node: node.0 })
     }
 }
 

@@ -50,6 +50,7 @@ struct PlanNeeds<'a> {
     files: &'a PlanFiles,
     peers: Vec<IpAddr>,
     has_link_faults: bool,
+    controllers: BTreeSet<testbed::Controller>,
 }
 
 /// # Errors
@@ -65,7 +66,8 @@ pub(crate) fn prepare(
     let reached = connect(settings, plan.system.nodes(), folder, stop)?;
     let has_link_faults = plan.schedule.faults.iter().any(|it| it.spec.kind.needs.contains(&Requirement::LinkRules));
     let peers = reached.iter().map(|host| host.address).collect();
-    let needs = PlanNeeds { settings: &plan.settings, files: &files, peers, has_link_faults };
+    let controllers = local_backend::planned_controllers(plan);
+    let needs = PlanNeeds { settings: &plan.settings, files: &files, peers, has_link_faults, controllers };
     let checks = all_or_errors(in_parallel(&reached, |host| check(host, &needs, stop)));
     let mut checks = if stop.is_set() { Err(interrupted(folder)) } else { checks }?;
     let agents = plan.settings.document().root().section("load").texts().join(" ");
@@ -197,6 +199,7 @@ fn check(host: &ReachedHost, needs: &PlanNeeds<'_>, stop: &Stop) -> Result<HostC
         address: host.address,
         peers: needs.peers.clone(),
         has_link_faults: needs.has_link_faults,
+        controllers: needs.controllers.clone(),
     }))?;
     let missing: Vec<String> = check.missing.iter().map(|line| format!("on `{name}`: {line}")).collect();
     if missing.is_empty() { Ok(check) } else { Err(missing.join("\n")) }

@@ -1,14 +1,14 @@
 //! The protocol between the controller and a host. Requests and replies are JSON, and are matched
 //! by an id. Both ends are the same binary, so the protocol has no versions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use sut::{NodeProgram, NodeSpec};
-use testbed::Exit;
+use testbed::{Controller, Exit, NodeLimit};
 
 /// The message kind for a chunk of a file (`transfer`).
 pub(crate) const FILE: u8 = 3;
@@ -35,6 +35,10 @@ pub(crate) enum Request {
     SetUp { node: NodeIndex, folders: Vec<String>, files: Vec<(PathBuf, String)>, command: Option<Program> },
     /// Acts on a node's processes. Replies with the evidence: whether it holds, and its text.
     Control(NodeIndex, ProcessAction),
+    /// Lowers a limit of a node. Replies with a description of the new limit.
+    BeginLimit { fault: u32, node: NodeIndex, limit: NodeLimit },
+    /// Restores it. Replies with [`testbed::PressureCounters`].
+    EndLimit { fault: u32, node: NodeIndex },
     /// Replies with the node's [`NodeState`].
     Inspect(NodeIndex),
     /// Samples resource usage. Replies with a list of [`NodeUsage`].
@@ -87,6 +91,8 @@ pub(crate) struct HostPlan {
     /// The addresses of all hosts.
     pub peers: Vec<IpAddr>,
     pub has_link_faults: bool,
+    /// The controllers that the faults need.
+    pub controllers: BTreeSet<Controller>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -103,6 +109,8 @@ pub(crate) struct HostCheck {
     pub no_filter: Option<(String, String)>,
     /// Why it cannot delay packets, and a hint.
     pub no_delay: Option<(String, String)>,
+    /// Why it cannot limit its nodes, for each controller that it lacks.
+    pub no_limits: BTreeMap<Controller, String>,
 }
 
 /// The addresses and ports that identify a node's packets.

@@ -7,6 +7,7 @@ use fault::{ClusterView, FaultAction, Injection, LinkRule, Requirement};
 use runner::{RunPlan, Unsupported};
 use sut::outside::{SettingOrigin, refuse_stores};
 use sut::{CLIENT_PORT, Launch, RunError, Site};
+use testbed::Controller;
 
 use crate::ssh::protocol::HostCheck;
 use crate::ssh::settings::{HostEntry, SshSettings};
@@ -52,6 +53,10 @@ pub(crate) fn unsupported(injection: &Injection, plan: &RunPlan, hosts: &[HostCh
     if let Some(need) = needs.find(|need| matches!(need, Requirement::Clock | Requirement::Disk)) {
         let reason = format!("it needs {need}, which other hosts do not give");
         return Some(Unsupported::new(&reason, "run it in virtual time: `--set testbed=virtual`"));
+    }
+    if let Some(controller) = Controller::of_fault(&injection.spec) {
+        let reason = hosts.iter().find_map(|host| host.no_limits.get(&controller))?;
+        return Some(Unsupported::new(reason, "log in as root, or set `ssh.sudo = true`"));
     }
     let no_filter = hosts.iter().find_map(|host| host.no_filter.as_ref());
     let no_delay = no_filter.or(hosts.iter().find_map(|host| host.no_delay.as_ref()));

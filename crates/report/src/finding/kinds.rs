@@ -337,6 +337,12 @@ finding_kinds! {
         title: ["{node} did not stop within {grace}, and was killed"],
         signature: ["{node} did not stop within {grace}, and was killed"],
     }
+    /// The kernel killed a process of a node during a `low-memory` fault.
+    MemoryKill = "memory-kill", Warning {
+        fields: [node],
+        title: ["the kernel killed a process of {node} for lack of memory, during a `low-memory` fault"],
+        signature: ["the kernel killed a process of a node for lack of memory"],
+    }
     /// A node was down when the run was cut short, perhaps because of a fault or the signal.
     NodeDown = "node-down", Warning {
         fields: [node, exit],

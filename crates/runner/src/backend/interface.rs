@@ -70,12 +70,14 @@ pub struct FaultEvidence {
     pub is_cut_off: bool,
     /// How long the fault has gone on only because the cluster had not started its nodes again.
     pub restart_wait: Option<Duration>,
+    /// The node of which the kernel has killed a process for lack of memory.
+    pub memory_kill: Option<NodeId>,
 }
 
 impl FaultEvidence {
     /// An observation, and whether it confirms the action.
     pub fn new(holds: bool, text: impl Into<String>) -> FaultEvidence {
-        FaultEvidence { text: text.into(), holds, is_cut_off: false, restart_wait: None }
+        FaultEvidence { text: text.into(), holds, is_cut_off: false, restart_wait: None, memory_kill: None }
     }
 
     /// The evidence of a SIGTERM to this many processes of a node.
@@ -88,6 +90,13 @@ impl FaultEvidence {
     pub fn disk_errors(node: NodeId, count: u64) -> FaultEvidence {
         let calls = if count == 1 { "1 call".into() } else { format!("{count} calls") };
         FaultEvidence::new(count > 0, format!("{node}: {calls} failed with an I/O error"))
+    }
+
+    /// The evidence that the kernel has killed this many processes of a node for lack of memory.
+    pub fn memory_kills(node: NodeId, count: u64) -> FaultEvidence {
+        let processes = if count == 1 { "a process".into() } else { format!("{count} processes") };
+        let text = format!("the kernel killed {processes} of {node} for lack of memory");
+        FaultEvidence { memory_kill: Some(node), ..FaultEvidence::new(true, text) }
     }
 
     /// The evidence of an operator's action, from its result.

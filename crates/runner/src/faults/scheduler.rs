@@ -683,6 +683,9 @@ impl FaultScheduler {
         if packet_rules(actions).next().is_some() {
             observed.extend(packet_evidence(actions, &packets_before, &cluster.packet_traffic()));
         }
+        for node in observed.iter().filter_map(|evidence| evidence.memory_kill) {
+            journal.warn_of_node(report::Finding::new(report::FindingKind::MemoryKill).with("node", node));
+        }
         record.is_cut_off = observed.iter().any(|evidence| evidence.is_cut_off);
         record.restart_wait_ns = observed.iter().find_map(|it| it.restart_wait).map(|wait| wait.as_nanos() as u64);
         record.proven = confirmed && observed.iter().all(|evidence| evidence.holds);

@@ -6,10 +6,12 @@
 //! - [`WakeOn`], [`Activity`]: what ends a wait.
 //! - [`Priorities`]: a drawn order of the threads that wait at switch points.
 //! - [`PollingLimit`]: slows down tests that poll without sleeping.
+//! - [`cpu_quotas`]: slows down the nodes that a fault leaves only a share of a processor.
 //! - [`free_calls`]: the calls that take no time, such as those whose number depends on assize's caller.
 //! - [`repeated_calls`]: sees a loop of harmless calls spin.
 //! - [`Watchdog`]: takes the processor back from a thread that makes no system call.
 
+mod cpu_quotas;
 mod free_calls;
 mod polling;
 mod priorities;

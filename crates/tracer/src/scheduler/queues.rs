@@ -6,6 +6,7 @@ use std::ops::{Index, IndexMut};
 use base::Rng;
 use rustix::event::PollFd;
 
+use super::cpu_quotas::CpuQuotas;
 use super::polling::PollingLimit;
 use super::priorities::Priorities;
 use super::task::{CallProgress, Task, ThreadState};
@@ -30,6 +31,7 @@ const SLICES_PER_PREEMPTION: u64 = 4;
 pub(crate) struct Scheduler {
     pub activity: Activity,
     pub polling: PollingLimit,
+    pub cpu_quotas: CpuQuotas,
     /// Invariant: the threads that wait in it are preempted, without a due time.
     pub order: Option<Priorities>,
     tasks: PerThread<Task>,
@@ -86,6 +88,7 @@ impl Scheduler {
         Scheduler {
             activity: Activity::new(nodes),
             polling: PollingLimit::default(),
+            cpu_quotas: CpuQuotas::new(nodes),
             order: None,
             tasks: PerThread::default(),
             nodes: PerNode::from_fn(nodes, |_| NodeQueues::default()),

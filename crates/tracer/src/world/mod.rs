@@ -19,7 +19,7 @@ use std::rc::Rc;
 use std::time::{Duration, SystemTime};
 
 use base::{Rng, Seed, Time};
-use fault::MachineRule;
+use fault::{MachineRule, SlowCpu, Throttling};
 
 use crate::arch::Processor;
 use crate::control::lifecycle;
@@ -191,6 +191,16 @@ impl World {
         self.timers.reschedule();
         self.scheduler.reschedule(node, &self.clock);
         had_rule.then_some(MachineFaultStats { reads, ..on_disk })
+    }
+
+    /// Gives a node a CPU quota for a fault, and returns the quota in processors.
+    pub fn begin_cpu_quota(&mut self, fault: u32, node: usize, options: SlowCpu) -> f64 {
+        self.scheduler.cpu_quotas.begin(fault, NodeIndex(node), options, self.clock.now())
+    }
+
+    /// Ends that. A thread that is throttled goes on at the end of its period.
+    pub fn end_cpu_quota(&mut self, fault: u32, node: usize) -> Throttling {
+        self.scheduler.cpu_quotas.end(fault, NodeIndex(node))
     }
 
     /// Stops the run as soon as `stop` returns true, whatever the programs do.

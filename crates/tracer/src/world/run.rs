@@ -236,10 +236,12 @@ impl World {
             return;
         }
         let is_free = self.scheduler[thread].free_calls.covers_call();
+        let mut throttled_until = None;
         if !is_free {
             self.inspection.checkpoints.note(node, registers.request().number as u64, self.clock.now());
             self.charge_call(thread);
             self.switch_after_call(thread);
+            throttled_until = self.scheduler.cpu_quotas.count_call(node, self.clock.now());
         }
         let caller = &self.processes[thread];
         let functions = &mut self.inspection.functions;
@@ -247,6 +249,8 @@ impl World {
             (!is_free && self.processes.is_under_test(caller)) || functions.can_race_in_test(caller, &self.processes);
         if is_holdable && let Some(span) = functions.enter_call(caller, self.clock.elapsed()) {
             self.hold(thread, span);
+        } else if let Some(until) = throttled_until {
+            self.scheduler.preempt(thread, until);
         }
     }
 

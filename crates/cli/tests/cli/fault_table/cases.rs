@@ -54,7 +54,8 @@ pub struct Socket {
 /// Every combination that is offered and affects something.
 pub fn all() -> Vec<Case> {
     let mut cases = Vec::new();
-    for plain in TESTBEDS.into_iter().flat_map(|testbed| ROWS.iter().map(move |row| Case::plain(testbed, row))) {
+    let rows = || ROWS.iter().filter(|row| row.has_probe);
+    for plain in TESTBEDS.into_iter().flat_map(|testbed| rows().map(move |row| Case::plain(testbed, row))) {
         if plain.support() == Support::BuiltIn {
             cases.push(plain);
             continue;

@@ -35,6 +35,8 @@ pub const ROWS: &[Row] = &[
     row("http-error", "when='before', method='ECHO'", FLOWS).links(Udp::Normal, Tcp::HttpError { is_served: false }),
     row("http-error", "when='after', method='ECHO'", FLOWS).links(Udp::Normal, Tcp::HttpError { is_served: true }),
     row("clock", "ahead='2s'", &[Virtual]).notes(&["clock +2 s"]).built_in(&[Simulated], Store::Proven),
+    row("slow-cpu", "", PROGRAMS).without_probe(),
+    row("low-memory", "", &[Loopback, Namespaces, Ssh, Compose]).without_probe(),
     row("slow-disk", "times=400", &[Virtual]).notes(&["slow sync"]).built_in(&[Simulated], Store::Slow),
     row("full-disk", "", &[Virtual]).notes(&["ENOSPC"]).built_in(&[Simulated], Store::Outage),
     row("power-cut", "", &[Virtual])
@@ -175,6 +177,8 @@ pub struct Row {
     /// What the probe in a target notes about its process and its machine.
     pub notes: &'static [&'static str],
     pub store: Store,
+    /// False if the effect depends on the program, so that the kind has tests of its own.
+    pub has_probe: bool,
 }
 
 const fn row(kind: &'static str, options: &'static str, testbeds: &'static [Testbed]) -> Row {
@@ -190,6 +194,7 @@ const fn row(kind: &'static str, options: &'static str, testbeds: &'static [Test
         breaks_connections: false,
         notes: &[],
         store: Store::Proven,
+        has_probe: true,
     }
 }
 
@@ -235,6 +240,10 @@ impl Row {
 
     const fn breaks_connections(self) -> Row {
         Row { breaks_connections: true, ..self }
+    }
+
+    const fn without_probe(self) -> Row {
+        Row { has_probe: false, ..self }
     }
 
     const fn notes(self, notes: &'static [&'static str]) -> Row {

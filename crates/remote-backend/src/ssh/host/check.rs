@@ -68,6 +68,7 @@ pub(super) fn check(system: &System, plan: &HostPlan, tag: &RunTag) -> Result<Ho
         sources: BTreeSet::from_iter(sources).into_iter().collect(),
         no_filter: no_filter.map(with_host),
         no_delay: no_delay.map(with_host),
+        no_limits: BTreeMap::new(),
     })
 }
 

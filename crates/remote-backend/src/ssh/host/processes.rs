@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::fs;
+use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard};
@@ -13,7 +14,9 @@ use base::{NodeId, NodeNames};
 use runner::FaultEvidence;
 use runner::startup::write_files;
 use sut::System;
-use testbed::{Evidence, Footprint, Guard, Loopback, LoopbackOptions, Testbed, User};
+use testbed::{
+    Controller, Evidence, Footprint, Guard, Loopback, LoopbackOptions, NodeLimit, PressureCounters, Testbed, User,
+};
 
 use super::links::owner_id;
 use crate::ssh::protocol::{HostPlan, NodeIndex, NodePlace, NodeState, NodeUsage, ProcessAction, Program};
@@ -119,6 +122,24 @@ impl HostProcesses {
         Ok((evidence.holds, evidence.text))
     }
 
+    /// Returns the reason for each controller that the nodes cannot have.
+    pub fn create_control_groups(&self, plan: &HostPlan) -> BTreeMap<Controller, String> {
+        let nodes = Vec::from_iter(self.nodes.iter().copied().map(NodeId));
+        let obstacles = lock(&self.testbed).nodes().create_control_groups(&nodes, &plan.controllers);
+        obstacles
+            .into_iter()
+            .map(|(controller, why)| (controller, format!("on the host {}, {why}", plan.address)))
+            .collect()
+    }
+
+    pub fn begin_limit(&self, fault: u32, node: NodeIndex, limit: NodeLimit) -> io::Result<String> {
+        lock(&self.testbed).nodes().begin_limit(fault, NodeId(node), limit)
+    }
+
+    pub fn end_limit(&self, fault: u32, node: NodeIndex) -> io::Result<PressureCounters> {
+        lock(&self.testbed).nodes().end_limit(fault, NodeId(node))
+    }
+
     pub fn inspect(&self, node: NodeIndex) -> NodeState {
         let node = NodeId(node);
         let mut testbed = lock(&self.testbed);
@@ -172,7 +193,7 @@ fn open_folder(folder: &Path, user: &User) -> Result<(), Box<dyn Error>> {
 }
 
 /// Changes the owner recursively. The folder comes last, so the user cannot modify it meanwhile.
-fn give_tree(path: &Path, user: &User) -> std::io::Result<()> {
+fn give_tree(path: &Path, user: &User) -> io::Result<()> {
     if path.is_dir() {
         path.read_dir()?.try_for_each(|entry| give_tree(&entry?.path(), user))?;
     }

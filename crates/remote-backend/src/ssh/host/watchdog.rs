@@ -1,49 +1,40 @@
 //! Undoes the run's changes to the host when this process ends, also by `kill -9`.
 
-use std::io::{self, Write};
-use std::os::unix::process::CommandExt;
+use std::io;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::sync::Mutex;
 
-use base::thread::lock;
-use testbed::RunTag;
+use testbed::{RunTag, UndoShell};
 
-/// Collects commands until its input ends, and runs them. Then it kills the processes that have
-/// `$1` in their environment, and removes the folder `$2`.
-const SCRIPT: &str = r#"trap '' HUP INT TERM
-eval "$(cat)"
-for round in 1 2 3 4 5 6 7 8 9 10; do
-    found=$(grep -lszxF -e "$1" /proc/[0-9]*/environ | cut -d/ -f3)
-    [ "$found" ] || break
-    kill -9 $found
-done
-rm -rf "$2" || { chmod -R u+rwX "$2"; rm -rf "$2"; }"#;
+/// When the shell exits, this kills the processes that have `$tag` in their environment, and removes
+/// `$folder`.
+const PRELUDE: &str = r#"clean_up() {
+    for round in 1 2 3 4 5 6 7 8 9 10; do
+        found=$(grep -lszxF -e "$tag" /proc/[0-9]*/environ | cut -d/ -f3)
+        [ "$found" ] || break
+        kill -9 $found
+    done
+    rm -rf "$folder" || { chmod -R u+rwX "$folder"; rm -rf "$folder"; }
+}
+trap clean_up EXIT"#;
 
-/// A shell whose standard input is a pipe from this process.
-pub(super) struct Watchdog(Mutex<Child>);
+pub(super) struct Watchdog(UndoShell);
 
 impl Watchdog {
     pub fn start(tag: &RunTag, folder: &Path) -> io::Result<Watchdog> {
         let (name, value) = tag.variable();
-        let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", SCRIPT, "watchdog", &format!("{name}={value}")]).arg(folder).current_dir("/");
-        shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
-        Ok(Watchdog(Mutex::new(shell.spawn()?)))
+        let tag = sut::shell::quote_after("", &format!("{name}={value}"));
+        let folder = sut::shell::quote_after("", &folder.to_string_lossy());
+        UndoShell::start(&format!("tag={tag}\nfolder={folder}\n{PRELUDE}")).map(Watchdog)
     }
 
     /// Registers the command that undoes a change. Call it before the change.
     pub fn on_exit(&self, tool: &str, arguments: &[&str]) -> Result<(), String> {
         let tool = super::command::tool_path(tool);
-        let words = [&[tool.as_str()], arguments].concat();
-        let line = Vec::from_iter(words.iter().map(|word| sut::shell::quote_after("", word))).join(" ");
-        let mut shell = lock(&self.0);
-        writeln!(shell.stdin.as_mut().ok_or("the run is over")?, "{line}").map_err(|error| error.to_string())
+        self.0.on_exit(&[&[tool.as_str()], arguments].concat()).map_err(|error| error.to_string())
     }
 
     /// Cleans up now, and waits for that.
     pub fn finish(&self) {
-        // `wait` closes the input first.
-        let _ = lock(&self.0).wait();
+        self.0.finish();
     }
 }

@@ -179,6 +179,11 @@ pub(super) const ADVICE: &[Advice] = &[
         next: "Start the program with `exec` and handle the signal, or raise `stop_grace_period` or `grace`.",
     },
     Advice {
+        kinds: &[MemoryKill],
+        causes: "The fault took more than the node's cached files, and the machine has no swap for the rest.",
+        next: "That tests the node's recovery from a crash. To make it slow instead, lower the fault's `loss`.",
+    },
+    Advice {
         kinds: &[LostInPlannedChange],
         causes: "A server stops on SIGTERM while its Service still sends it connections, or ignores SIGTERM and is \
                  killed. Or a new pod counts as ready before it serves.",
