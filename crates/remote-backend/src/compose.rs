@@ -54,8 +54,7 @@ const MECHANISM_FAULTS: &[&fault::FaultKind] = &[
 
 /// The registry entry of `testbed = "compose"`.
 pub const BACKEND: BackendKind = {
-    let about =
-        "Docker containers, for systems of the kind `compose`; kill, pause, partition, loss, and faults on one link";
+    let about = "Docker containers, for systems of the kind `compose`; kill, pause, partition, loss, faults on one link, and CPU and memory pressure";
     let mut kind = BackendKind::new("compose", about, |_, _| Box::new(ComposeBackend));
     kind.transports = &[Transport::Containers];
     kind.faults = MECHANISM_FAULTS;

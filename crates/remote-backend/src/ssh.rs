@@ -32,7 +32,7 @@ use settings::SshSettings;
 
 /// The registry entry of `testbed = "ssh"`.
 pub const BACKEND: BackendKind = {
-    let about = "real processes on other hosts, through OpenSSH; kill, pause, partition, loss and delay";
+    let about = "real processes on other hosts, through OpenSSH; kill, pause, partition, loss, delay, and CPU and memory pressure";
     let mut kind = BackendKind::new("ssh", about, |plan, is_chosen| Box::new(SshSettings::from_plan(plan, is_chosen)));
     kind.sections = &[settings::SECTION];
     kind.extension = Some(&settings::EXTENSION);

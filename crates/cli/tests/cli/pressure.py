@@ -17,6 +17,7 @@ IP, PORT, FOLDER, MODE = sys.argv[1:]
 LEASE_SECONDS = 0.04
 BLOCK_BYTES = 64 << 10
 BLOCKS = 1024
+AUDIT_BYTES = 512 << 10
 
 
 class Counter:
@@ -47,11 +48,11 @@ class Counter:
 
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
+        # The server keeps needing more memory, so a tight limit kills it.
+        audit_trail.append(b"x" * AUDIT_BYTES)
         token, value = counter.acquire()
         for block in reversed(range(BLOCKS)):
             os.pread(index.fileno(), BLOCK_BYTES, block * BLOCK_BYTES)
-        # The server keeps needing more memory, so a tight limit kills it.
-        audit_trail.append(b"x" * BLOCK_BYTES)
         is_committed = counter.commit(token, value + 1)
         self.send_response(200 if is_committed else 409)
         self.end_headers()

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use base::thread::in_parallel;
 use serde_json::json;
 
-use crate::bench::{Bench, CommandOutput, exclusive, read_lines, root};
+use crate::bench::{Bench, CommandOutput, exclusive, read_json, read_lines, root};
 use crate::compose::TestImage;
 
 const PYTHON: &str = "/usr/bin/python3";
@@ -58,11 +58,17 @@ fn only_the_fenced_server_passes(run: impl Fn(&Bench, &str, &[&str]) -> CommandO
             assert_eq!(evidence(&bench).len(), 1);
             return;
         }
-        run(&bench, "fenced", &[SLOW_CPU, LOW_MEMORY, NO_MEMORY]).expect(0).says(&["for lack of memory"]);
+        // With swap, no limit is sure to kill the server.
+        let has_swap = std::fs::read_to_string("/proc/swaps").is_ok_and(|table| table.lines().count() > 1);
+        let faults = if has_swap { &[SLOW_CPU, LOW_MEMORY][..] } else { &[SLOW_CPU, LOW_MEMORY, NO_MEMORY] };
+        let output = run(&bench, "fenced", faults).expect(0);
         let evidence = evidence(&bench);
         assert!(evidence[0].contains("was throttled in"), "{evidence:?}");
         assert!(evidence[1].contains("evicted pages again"), "{evidence:?}");
-        assert!(evidence[2].contains("for lack of memory"), "{evidence:?}");
+        if !has_swap {
+            output.says(&["for lack of memory"]);
+            assert!(evidence[2].contains("for lack of memory"), "{evidence:?}");
+        }
     });
 }
 
@@ -133,7 +139,7 @@ fn in_virtual_time_a_slow_cpu_repeats_and_a_search_draws_it() {
     let digest = bench.digest();
     run("trusting", SLOW_CPU).expect(1);
     assert_eq!(bench.digest(), digest);
-    // Without the pressure, the lease is long enough.
+    // This fault is left out, and without pressure the lease is long enough.
     run("trusting", LOW_MEMORY).expect(2).says(&["low-memory", "no mechanism"]);
 
     let search = [
@@ -158,7 +164,8 @@ fn no_control_group_outlives_a_killed_assize() {
     write_plan(&bench, "namespaces", &process_system("/var/tmp", "fenced"), &[SLOW_CPU, LOW_MEMORY]);
     let mut run = bench.start(&["plan.toml"], &[]);
     run.wait_for("the fault begins", |event| event["event"] == "fault-began");
-    let state = crate::bench::read_json(&bench.path(&format!("state/assize/{}.json", run.run)));
+    let mut files = bench.path("state/assize").read_dir().expect("the registry").flatten().map(|entry| entry.path());
+    let state = read_json(&files.find(|file| file.extension().is_some_and(|it| it == "json")).expect("a state file"));
     let groups: Vec<PathBuf> = serde_json::from_value(state["control_groups"].clone()).expect("paths");
     assert!(!groups.is_empty() && groups.iter().all(|group| group.exists()), "{groups:?}");
 

@@ -7,9 +7,13 @@ use std::path::{Path, PathBuf};
 
 use fault::Throttling;
 use rustix::fs::{Access, access};
+use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 
-use super::{Controller, MOUNT_POINT, Membership, cpu_quota, memory_limit_hits, read_number, refaults, sums};
+use super::{
+    Controller, MOUNT_POINT, Membership, cpu_quota, memory_limit, memory_limit_hits, read_number, refaults, sums,
+};
+use crate::process::Process;
 
 /// The usual period of a CPU quota, which Docker and Kubernetes use too.
 const PERIOD_US: f64 = 100_000.0;
@@ -17,8 +21,8 @@ const PERIOD_US: f64 = 100_000.0;
 const MIN_QUOTA_US: f64 = 1_000.0;
 /// The kernel charges memory in batches of this size.
 const CHARGE_BATCH_BYTES: u64 = 256 << 10;
-/// How often a limit is tried that is a little more above a growing node's memory each time.
-const MAX_LIMIT_RETRIES: u64 = 16;
+/// How often a memory limit is tried that the kernel refuses.
+const MAX_LIMIT_ATTEMPTS: u64 = 16;
 
 /// A control group that has only the processes of one node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -132,16 +136,44 @@ impl ControlGroup {
     /// If the kernel cannot free enough, version 2 kills a process, and version 1 refuses the limit.
     /// The group is then limited to what it still has, so that it is killed as soon as it needs more.
     pub(super) fn limit_memory(&self, bytes: u64) -> io::Result<u64> {
-        let mut limit = bytes;
-        let mut retries = 0;
-        loop {
-            match write_settings(&[self.setting(self.memory_limit_file(), limit.to_string())]) {
-                Err(error) if error.kind() == io::ErrorKind::ResourceBusy && retries < MAX_LIMIT_RETRIES => {
-                    limit = self.memory_usage()? + retries * CHARGE_BATCH_BYTES;
-                    retries += 1;
-                }
-                result => return result.map(|()| limit),
+        // Version 1 frees the memory before it sets the limit. That never ends while a busy node reads
+        // its files back as fast as they are evicted.
+        let must_stop = !self.is_version_2 && bytes < self.memory_usage()?;
+        let stopped = if must_stop { self.running_processes() } else { Vec::new() };
+        stopped.iter().for_each(|process| process.signal(Signal::STOP));
+        let limit = match self.try_memory_limit(bytes) {
+            Ok(true) => Ok(bytes),
+            Ok(false) => self.limit_memory_to_usage(),
+            Err(error) => Err(error),
+        };
+        stopped.iter().for_each(|process| process.signal(Signal::CONT));
+        limit
+    }
+
+    /// Its processes, without those that a pause has stopped.
+    fn running_processes(&self) -> Vec<Process> {
+        let ids = fs::read_to_string(self.folder.join("cgroup.procs")).unwrap_or_default();
+        let processes = ids.lines().filter_map(|id| Process::look(id.parse().ok()?));
+        processes.filter(|process| process.state != 'T').collect()
+    }
+
+    /// A node may grow while its limit is being set, so each attempt allows one more batch.
+    fn limit_memory_to_usage(&self) -> io::Result<u64> {
+        for batches in 0..MAX_LIMIT_ATTEMPTS {
+            let needed = self.memory_usage()? + batches * CHARGE_BATCH_BYTES;
+            let limit = memory_limit(&self.folder).map_or(needed, |present| present.min(needed));
+            if self.try_memory_limit(limit)? {
+                return Ok(limit);
             }
+        }
+        Err(io::Error::other("its memory grows faster than the kernel can free it"))
+    }
+
+    /// Returns false if the kernel cannot free enough for this limit.
+    fn try_memory_limit(&self, bytes: u64) -> io::Result<bool> {
+        match write_settings(&[self.setting(self.memory_limit_file(), bytes.to_string())]) {
+            Err(error) if error.kind() == io::ErrorKind::ResourceBusy => Ok(false),
+            result => result.map(|()| true),
         }
     }
 

@@ -11,7 +11,9 @@ use super::Controller;
 use super::group::{ControlGroup, PressureCounters, Setting, write_settings};
 use crate::undo_shell::UndoShell;
 
-const RESTORE_FUNCTION: &str = r#"restore() { printf %s "$2" > "$1"; }"#;
+/// A node is stopped for a moment while its memory limit is lowered, so it may also have to be resumed.
+const WATCHDOG_FUNCTIONS: &str = r#"restore() { printf %s "$2" > "$1"; }
+resume() { kill -CONT $(grep -vx 0 "$1/cgroup.procs"); }"#;
 
 /// What a fault does to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -146,10 +148,13 @@ impl NodeLimits {
         let settings = group.settings()?;
         let watchdog = match &self.watchdog {
             Some(watchdog) => watchdog,
-            None => self.watchdog.insert(UndoShell::start(RESTORE_FUNCTION)?),
+            None => self.watchdog.insert(UndoShell::start(WATCHDOG_FUNCTIONS)?),
         };
         for (file, value) in &settings {
             watchdog.on_exit(&["restore", &file.to_string_lossy(), value])?;
+        }
+        if group.controller == Controller::Memory {
+            watchdog.on_exit(&["resume", &group.folder.to_string_lossy()])?;
         }
         self.originals.insert(group.clone(), OriginalLimit { settings, processors: group.processors() });
         Ok(())
