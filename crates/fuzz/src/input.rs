@@ -14,7 +14,7 @@ pub type Target = (fn(&[u8]), fn() -> Vec<Vec<u8>>);
 pub const SEPARATOR: u8 = 0xf5;
 
 pub fn in_repository(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name(path)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)
 }
 
 pub fn write_corpus(target: &str, seeds: &[Vec<u8>]) {
