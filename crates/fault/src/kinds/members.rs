@@ -20,7 +20,7 @@ pub static MEMBERS: FaultKind = FaultKind {
     effect: "the quorum changes while requests and other faults go on",
     reveals: "two quorums that do not overlap, new members that vote or serve before they have the data, removed leaders that go on",
     evidence: "the cluster has accepted the change, and the nodes that have joined are ready",
-    phrase: None,
+    phrase: Some("the membership of {nodes} was changed"),
     needs: &[],
     options: &[field(
         "change",
