@@ -50,7 +50,8 @@ impl ReferenceProtocol {
             table.error(key, message, help.unwrap_or_default());
         }
         let launch = Launch::Processes { ports: vec![PortSpec::peer(CLIENT_PORT)], relayed: true };
-        let mut info = DeploymentInfo::new(self.name, nodes, launch);
+        // The rest of a plan with too many nodes is still read, and must not loop over them all.
+        let mut info = DeploymentInfo::new(self.name, nodes.min(usize::from(u16::MAX)), launch);
         info.members = parameters.get("members").and_then(|count| count.parse().ok());
         info.reports_leader = true;
         info.supports_byzantine = true;

@@ -59,6 +59,14 @@ fn every_built_in_plan_is_run_by_a_test_here_or_by_the_suite_of_audits() {
 }
 
 #[test]
+fn a_file_in_the_current_folder_does_not_replace_the_base_of_a_built_in_plan() {
+    let bench = Bench::new();
+    bench.write("raft-kv.toml", "not a plan");
+    let set = [SIMULATED, "faults.at=[]", "admin.at=[]", "phases.load=1s"];
+    bench.assize(&with_settings(&["run", "raft-kv-members"], &set)).expect(0);
+}
+
+#[test]
 #[ignore = "one at a time: cargo xtask test"]
 fn raft_kv_is_valid() {
     let results =
