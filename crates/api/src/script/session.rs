@@ -22,6 +22,8 @@ pub(crate) struct ApiSession {
     pub app: TestedApp,
     pub record: ApiRecord,
     pub files: RecordFile,
+    /// How many requests had been sent when the learnt API was last saved.
+    pub requests_at_save: u64,
     pub rng: Rng,
     pub recovery_timeout: Duration,
     /// Whether this is `assize try`.
@@ -47,6 +49,7 @@ impl ApiSession {
             settings,
             record: ApiRecord::default(),
             files,
+            requests_at_save: 0,
             rng: input.seed.derive("api").rng(),
             recovery_timeout: input.recovery_timeout,
             is_trial: input.is_trial,

@@ -95,9 +95,17 @@ impl Folder {
 
     /// Replaces a file atomically: a kill leaves the old or the new one.
     pub fn write(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        self.write_already_redacted(name, &redact_file(&self.file(name), bytes))
+    }
+
+    /// The same for bytes from which the caller has removed the secrets.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    pub fn write_already_redacted(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
         let file = self.file(name);
         let new = self.path.join(format!(".{name}.new"));
-        let written = fs::write(&new, redact_file(&file, bytes)).and_then(|()| fs::rename(&new, &file));
+        let written = fs::write(&new, bytes).and_then(|()| fs::rename(&new, &file));
         written.map_err(|error| {
             // A partial file would waste space on a full disk.
             let _ = fs::remove_file(&new);

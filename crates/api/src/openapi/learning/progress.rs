@@ -13,6 +13,8 @@ use crate::script::testing;
 const PAIR_SHARE_DIVISOR: u64 = 3;
 /// Until so many writes have been tried, every step is saved.
 const FREQUENT_SAVES: usize = 32;
+/// Saving takes longer as more is learnt. So after that, the requests must grow by one in so many between two saves.
+const SAVE_DIVISOR: u64 = 10;
 
 /// The run's objects must be removed, and `session.app.api` consistent. Breaks if learning has to end.
 pub(super) async fn step_done(
@@ -22,11 +24,12 @@ pub(super) async fn step_done(
 ) -> ApiResult<ControlFlow<()>> {
     // An interrupt makes requests fail, so the last step may have dropped what works.
     session.channel.check_stage()?;
-    let is_save_due = save_points(writes_tried) > save_points(session.record.learning.writes_tried);
+    let has_tried_all = writes_tried >= writes && session.record.learning.writes_tried < writes;
+    let is_save_due = session.channel.requests() >= session.requests_at_save + session.requests_at_save / SAVE_DIVISOR;
     session.record.learning.writes_tried = writes_tried.min(writes);
     session.record.learning.writes = writes;
     session.record.learning.is_unfinished = true;
-    if is_save_due || writes_tried < FREQUENT_SAVES || writes_tried >= writes {
+    if is_save_due || writes_tried < FREQUENT_SAVES || has_tried_all {
         save(session);
     }
     while let Some(pair) = next_pair(session) {
@@ -38,13 +41,9 @@ pub(super) async fn step_done(
     Ok(if must_end { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
 }
 
-/// Saving takes longer as more is learnt. So it happens eight times while the number of writes doubles.
-fn save_points(writes_tried: usize) -> u32 {
-    (writes_tried.max(1) as u128).saturating_pow(8).ilog2()
-}
-
 /// Writes the API file and the record.
 pub(crate) fn save(session: &mut ApiSession) {
+    session.requests_at_save = session.channel.requests();
     let mut api = session.app.api.clone();
     if session.record.learning.is_unfinished {
         api.remove_unused_objects();

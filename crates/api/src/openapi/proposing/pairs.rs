@@ -27,6 +27,8 @@ pub struct RequestPair {
 struct Candidate<'a> {
     operation: &'a ApiOperation,
     needs: BTreeSet<&'a str>,
+    /// Each pair asks for it.
+    has_etag: bool,
 }
 
 pub(crate) fn ranked(api: &ApiFile) -> Vec<RequestPair> {
@@ -113,8 +115,11 @@ fn by_rank(api: &ApiFile) -> Vec<RequestPair> {
     operations.sort_by_key(|operation| operation.kind);
     let needs =
         |operation: &ApiOperation| api.needs(&operation.request).into_iter().map(|it| it.name.as_str()).collect();
-    let candidates =
-        Vec::from_iter(operations.iter().map(|operation| Candidate { operation, needs: needs(operation) }));
+    let candidates = Vec::from_iter(operations.iter().map(|operation| Candidate {
+        operation,
+        needs: needs(operation),
+        has_etag: operation.request.has(ETAG),
+    }));
     let mut groups: BTreeMap<String, Vec<(usize, Vec<&ApiOperation>)>> = BTreeMap::new();
     let mut add = |rank, pair: Vec<_>| groups.entry(group_of(api, &pair)).or_default().push((rank, pair));
     for operation in operations.iter().filter(|operation| can_leave_list_stale(api, operation)) {
@@ -177,7 +182,7 @@ fn can_leave_list_stale(api: &ApiFile, operation: &ApiOperation) -> bool {
 }
 
 /// The rank of an operation beside itself. The lowest is tested first.
-fn rank_twice(Candidate { operation, needs }: &Candidate<'_>) -> Option<usize> {
+fn rank_twice(Candidate { operation, needs, .. }: &Candidate<'_>) -> Option<usize> {
     match operation.kind {
         Read => None,
         Action => Some(0),
@@ -199,7 +204,7 @@ fn rank(first: &Candidate<'_>, second: &Candidate<'_>) -> Option<usize> {
     let share_a_field = share_a_field(one, other);
     let uses_other = first.needs.contains(other.resource.as_str());
     let is_direct = uses_other && first.needs.len() <= second.needs.len() + 1 && one.kind != Delete;
-    if one.request.has(ETAG) != other.request.has(ETAG) && other.kind == Update {
+    if first.has_etag != second.has_etag && other.kind == Update {
         return None;
     }
     match (one.kind, other.kind) {
