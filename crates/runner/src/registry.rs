@@ -107,7 +107,7 @@ pub struct BackendKind {
     pub traces_programs: bool,
     /// Whether its nodes run on other machines, so that this one need not have their programs.
     pub is_remote: bool,
-    /// Whether it applies the latency of [`RunPlan::regions`]. If not, a plan with regions is
+    /// Whether it applies the latency of a plan's `[regions]`. If not, a plan with regions is
     /// refused.
     pub supports_regions: bool,
     /// The kinds of faults that need a [mechanism](fault::FaultEffect::mechanism) and that it has
