@@ -203,8 +203,13 @@ mod tests {
         let block = vec![1u8; 32 << 20];
         let grown = ProcStatus::read(&own).expect("a status");
         assert!(block.iter().all(|byte| *byte == 1) && grown.anonymous >= status.anonymous + (30 << 20));
-        let exact = proportional(&own).expect("a kernel since 5.4");
-        assert!(exact.abs_diff(grown.anonymous + grown.shared) < 8 << 20, "{exact} and {}", grown.anonymous);
+        // Other tests may allocate or fork between the two readings.
+        let difference = |_| {
+            let status = ProcStatus::read(&own).expect("a status");
+            proportional(&own).expect("a kernel since 5.4").abs_diff(status.anonymous + status.shared)
+        };
+        let smallest = (0..20).map(difference).min();
+        assert!(smallest < Some(8 << 20), "{smallest:?}");
         assert!(status.threads >= 1 && open_files(&own).expect("our own files") >= 3);
     }
 }
