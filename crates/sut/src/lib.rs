@@ -28,6 +28,7 @@ mod init_output;
 mod layout;
 mod links;
 mod log_probe;
+mod log_probe_command;
 pub mod log_scan;
 pub mod memo;
 mod node_call;

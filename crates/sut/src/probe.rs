@@ -133,7 +133,7 @@ impl ReadinessProbe {
         match self {
             ReadinessProbe::Request(probe) => probe.send(),
             ReadinessProbe::Command(line) => run_command(line, limit).map(drop),
-            ReadinessProbe::Log(probe) => probe.check_from(0),
+            ReadinessProbe::Log(probe) => probe.check_from(0).map_err(ProbeError::Rejected),
             ReadinessProbe::All(probes) => probes.iter().try_for_each(|probe| probe.run_within(limit)),
         }
     }

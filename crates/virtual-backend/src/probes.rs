@@ -123,7 +123,7 @@ impl PendingReadiness {
                 }
                 Some(ReadinessProbe::Log(probe)) => match cluster.check_log(self.node, probe) {
                     Ok(()) => None,
-                    Err(error) => return Some(Err(failure(error.to_string()))),
+                    Err(why) => return Some(Err(failure(why))),
                 },
                 Some(ReadinessProbe::All(all)) => {
                     parts.extend(all.into_iter().rev());

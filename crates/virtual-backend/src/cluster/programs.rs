@@ -4,7 +4,7 @@ use base::NodeId;
 use runner::LeaderTracker;
 use runner::oracles::{ASSERTION_VARIABLE, create_assertion_file};
 use runner::startup::write_files;
-use sut::{LogProbe, NodeSpec, ProbeError, RunError};
+use sut::{LogProbe, NodeSpec, RunError};
 use tracer::{Exit, Program, ProgramId, World};
 
 use super::VirtualCluster;
@@ -82,10 +82,10 @@ impl VirtualCluster<'_> {
     }
 
     /// Looks at what a node has logged since its start. The probe has the path that programs see, and not ours.
-    pub(crate) fn check_log(&self, node: NodeId, probe: LogProbe) -> Result<(), ProbeError> {
+    pub(crate) fn check_log(&self, node: NodeId, probe: LogProbe) -> Result<(), String> {
         let programs = &self.running[node.index()];
         if programs.setup != SetupState::Done {
-            return Err(ProbeError::Rejected("it has not started yet".into()));
+            return Err("it has not started yet".into());
         }
         LogProbe { file: self.log(node), ..probe }.check_from(programs.log_start)
     }
