@@ -109,7 +109,7 @@ pub fn load(from: &str, name: &str) -> Result<(String, String), String> {
     };
     // A built-in plan has no folder, so a file in the current one must not replace its base.
     let is_built_in = !Path::new(from).exists() && (find_text(from).is_some() || products::find_file(from).is_some());
-    if let Some((name, text)) = built_in().filter(|_| is_built_in) {
+    if is_built_in && let Some((name, text)) = built_in() {
         return Ok((name, text.to_string()));
     }
     match base::text::read(&file) {

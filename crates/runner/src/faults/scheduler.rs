@@ -466,29 +466,18 @@ impl FaultScheduler {
         if awaits_operator && self.optional.contains(&injection.id) {
             return self.record_missed(&injection, "it was skipped, because the members were changing", now, journal);
         }
-        if awaits_operator
-            || !self.healing.is_empty()
-            || (awaits_leader && elapsed < injection.at.saturating_add(LEADER_TIMEOUT))
-        {
+        let may_find_leader = awaits_leader && elapsed < injection.at.saturating_add(LEADER_TIMEOUT);
+        if awaits_operator || may_find_leader || !self.healing.is_empty() {
             self.postpone(injection, hit, now);
             return Ok(());
         }
         if matches!(injection.spec.target, FaultTarget::Leader | FaultTarget::Follower) && leader.is_none() {
-            let reason = random_target_note(&injection, cluster.expects_leader());
-            if self.loosely_aimed.contains(&injection.id) {
-                journal.note(reason)?;
-            } else {
-                let name = format!("{} {}", injection.spec.kind_name(), injection.spec.target);
-                journal.untested(report::Untested::new(report::UntestedKind::MissedTarget, name, reason))?;
-            }
-            injection.spec.target = FaultTarget::Random;
+            self.aim_at_random_node(&mut injection, cluster.expects_leader(), journal)?;
         }
-        injection.spec.spare(self.spare_nodes(cluster.nodes()));
-        let actions = injection.actions(&fault::ClusterView::new(cluster.nodes(), leader));
+        let actions = self.actions_on_members(&injection, &fault::ClusterView::new(cluster.nodes(), leader));
         let new_members = self.new_members(&injection, &actions, cluster);
-        if let Some(why) =
-            new_members.and_then(Result::err).or_else(|| self.reason_to_skip(&injection, &actions, cluster))
-        {
+        let obstacle = new_members.and_then(Result::err);
+        if let Some(why) = obstacle.or_else(|| self.reason_to_skip(&injection, &actions, cluster)) {
             if self.control.is_paused(now) {
                 journal.make_optional(injection.id)?;
             }
@@ -522,6 +511,24 @@ impl FaultScheduler {
         let state = if self.control.is_requested(injection.id) { FaultState::Starting } else { FaultState::Active };
         self.control.update(&active.record, state);
         self.open.insert(injection.id, active);
+        Ok(())
+    }
+
+    /// For a fault that aims at the leader or a follower while no leader is known.
+    fn aim_at_random_node(
+        &self,
+        injection: &mut Injection,
+        expects_leader: bool,
+        journal: &mut Journal<'_>,
+    ) -> Result<(), RunError> {
+        let reason = random_target_note(injection, expects_leader);
+        if self.loosely_aimed.contains(&injection.id) {
+            journal.note(reason)?;
+        } else {
+            let name = format!("{} {}", injection.spec.kind_name(), injection.spec.target);
+            journal.untested(report::Untested::new(report::UntestedKind::MissedTarget, name, reason))?;
+        }
+        injection.spec.target = FaultTarget::Random;
         Ok(())
     }
 

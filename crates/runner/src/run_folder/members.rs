@@ -25,7 +25,9 @@ impl MemberHistory {
             let before =
                 changes.last().map_or(NodeSet::first(first_members.min(NodeSet::LIMIT)), |(_, members)| *members);
             changes.push((Time(record.sent_ns), before.and(goal)));
-            changes.extend(record.done_ns.filter(|_| record.is_ok()).map(|done| (Time(done), goal)));
+            if record.is_ok() {
+                changes.extend(record.done_ns.map(|done| (Time(done), goal)));
+            }
         }
         MemberHistory { first_members, changes }
     }

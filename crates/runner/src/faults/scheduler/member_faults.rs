@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use base::{NodeId, NodeSet};
-use fault::{FaultAction, FaultTarget, Injection};
+use fault::{ClusterView, FaultAction, FaultTarget, Injection};
 use sut::RunError;
 
 use super::{FaultScheduler, links};
@@ -11,10 +11,14 @@ use crate::backend::interface::{Cluster, FaultEvidence};
 use crate::backend::journal::Journal;
 
 impl FaultScheduler {
-    /// The nodes that are no members now, and are not about to join.
-    pub(super) fn spare_nodes(&self, nodes: usize) -> impl Iterator<Item = NodeId> + use<> {
-        let members = self.admin.member_sets().into_iter().reduce(NodeSet::or);
-        members.into_iter().flat_map(move |members| NodeSet::first(nodes).without(members).iter())
+    /// The actions of a fault, which hit a spare node only if its target names that. A node that is joining is none.
+    pub(super) fn actions_on_members(&self, injection: &Injection, cluster: &ClusterView) -> Vec<FaultAction> {
+        // The fault may be put off and resolved again, when other nodes are spare.
+        let mut injection = injection.clone();
+        if let Some(members) = self.admin.member_sets().into_iter().reduce(NodeSet::or) {
+            injection.spec.spare(cluster.nodes.iter().copied().filter(|node| !members.contains(*node)));
+        }
+        injection.actions(cluster)
     }
 
     /// Whether this fault must not begin now, because only one operator works on the members at a time.

@@ -135,8 +135,10 @@ pub(super) fn describe(facts: &FailureFacts<'_>, faults: &[&FaultRecord]) -> Str
 
 /// An action that has failed halfway may explain the failure.
 fn action_error(fault: &FaultRecord) -> Option<String> {
-    let error = fault.evidence.first().filter(|_| fault.kind == fault::ACTION.name && !fault.proven)?;
-    Some(shortened(error, MAX_ERROR_CHARACTERS))
+    if fault.kind != fault::ACTION.name || fault.proven {
+        return None;
+    }
+    Some(shortened(fault.evidence.first()?, MAX_ERROR_CHARACTERS))
 }
 
 /// The last time with several leaders that began before the failure showed.

@@ -23,9 +23,10 @@ pub(in super::super) fn try_all(system: &System, tap: &Tap, stages: &mut dyn Sta
         stages.read_replica(node)?.into_iter().for_each(|result| record(TriedCall::Replica, node, result));
         stages.read_replica_log(node)?.into_iter().for_each(|result| record(TriedCall::ReplicaLog, node, result));
     }
-    let Some(administration) = system.deployment.as_administered().filter(|_| owns_nodes(system)) else {
+    if !owns_nodes(system) {
         return Ok(());
-    };
+    }
+    let Some(administration) = system.deployment.as_administered() else { return Ok(()) };
     for name in administration.actions() {
         // The leader may refuse what a follower accepts, or the reverse.
         let nodes = NodeId::all(system.info().first_members());
