@@ -2,7 +2,7 @@
 //!
 //! - `replay`: sends the steps in their order, and goes back to an earlier state.
 //! - `watching`: the first replay. From that, `learning` finds the writes and their partners, and `compared`
-//!   the tables and keys that are the state.
+//!   the tables and keys that are the state. `histories` finds the tables that only keep the versions of others.
 //! - `sign_ups`: which steps create an account that no rows show.
 //! - `unseen_writes`: the writes whose requests or effects no trial would see.
 //! - `opened_tls`: the services whose HTTPS would hide such an effect.
@@ -17,6 +17,7 @@
 
 mod compared;
 mod fixed_places;
+mod histories;
 pub(crate) mod learning;
 mod lockstep;
 mod opened_tls;

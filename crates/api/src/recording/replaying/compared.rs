@@ -6,6 +6,7 @@ use crate::stores::RowChange;
 use calls::{CallKind, CallProtocol};
 use runner::calls::CallRecord;
 
+use super::histories::history_tables;
 use super::replay::Replay;
 use super::watching::{Activity, WatchedReplay, WatchedStep};
 use crate::engine::file::template::{plain_text, scalar_fields};
@@ -35,7 +36,7 @@ pub(super) struct Behaviour<'a> {
 }
 
 impl Behaviour<'_> {
-    /// The bookkeeping tables, and what changes without any request.
+    /// The bookkeeping tables, the histories, and what changes without any request.
     pub fn ignored(&self, replay: &Replay) -> Vec<String> {
         let is_ignored = |table: &&String| {
             (is_named_like_bookkeeping(table) || is_named_like_events(table))
@@ -43,6 +44,8 @@ impl Behaviour<'_> {
         };
         let mut all = BTreeSet::from_iter(replay.stores.tables().keys().filter(is_ignored).cloned());
         let writes = Vec::from_iter(self.steps(StepKind::Write).chain(self.steps(StepKind::Login)));
+        let changes = Vec::from_iter(writes.iter().map(|step| &step.activity.changes[..]));
+        all.extend(history_tables(replay.stores.tables(), &changes));
         for change in &self.watched.idle.changes {
             let table = &change.table;
             // What a start finishes late is no heartbeat.
