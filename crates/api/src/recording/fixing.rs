@@ -2,10 +2,12 @@
 //!
 //! - `constraints`: unique indexes and checks, from the rows of the race.
 //! - `locks`: row locks and isolation levels, from the statements of its serial runs.
+//! - `owners`: the columns that a fix must not rest on, because the rule also holds between users.
 //! - `variations`: the same request with other input, which an index must not refuse.
 
 mod constraints;
 mod locks;
+pub(crate) mod owners;
 #[cfg(test)]
 mod tests;
 pub(crate) mod variations;
@@ -18,6 +20,7 @@ use crate::engine::file::limits::ReachedLimit;
 use crate::engine::judging::model::{Execution, SerialModel};
 use crate::engine::judging::rows::RowReader;
 use crate::stores::{Constraint, ConstraintRule};
+use owners::OwnerColumns;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Fix {
@@ -47,6 +50,7 @@ pub(crate) struct Race<'a> {
     pub sent: BTreeSet<String>,
     /// Those with whose change the second request succeeds in turn.
     pub deciding: BTreeSet<String>,
+    pub owner_columns: &'a OwnerColumns,
 }
 
 impl Race<'_> {
@@ -61,6 +65,10 @@ impl Race<'_> {
             }
         }
         all
+    }
+
+    fn names_owner(&self, table: &str, column: &str) -> bool {
+        self.owner_columns.get(table).is_some_and(|columns| columns.contains(column))
     }
 
     /// Whether a unique index could have refused one of its new rows.

@@ -8,6 +8,9 @@ use crate::bench::{Bench, CommandOutput};
 const SQLITE_PLAN: &str = "
 testbed = 'loopback'
 system = { kind = 'command', nodes = 1, start = '/usr/bin/python3 shop.py serve {ip} {port} sqlite3 {dir}' }";
+const CINEMA_PLAN: &str = "
+testbed = 'loopback'
+system = { kind = 'command', nodes = 1, start = '/usr/bin/python3 cinema.py serve {ip} {port} {dir}' }";
 const POSTGRES_PLAN: &str = r#"
 testbed = 'loopback'
 [system]
@@ -74,7 +77,7 @@ fn postgres_gets_an_index_a_lock_and_a_level_and_skips_an_independent_pair() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "a search: cargo xtask accept more-searches"]
 fn mariadb_gets_the_same() {
     testkit::require!(virtual time);
     testkit::require!(&["mariadbd", "/usr/lib/python3/dist-packages/pymysql"]);
@@ -85,5 +88,22 @@ fn mariadb_gets_the_same() {
 #[ignore = "slow: cargo xtask test"]
 fn sqlite_gets_no_index_that_would_refuse_a_payment_in_two_parts() {
     testkit::require!(virtual time);
-    search(SQLITE_PLAN).says(&["One fix was tried, and it has not passed."]);
+    search(SQLITE_PLAN).says(&["One fix was tried, and it did not pass", "it also refuses a second request"]);
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test"]
+fn an_index_has_the_user_only_if_the_rule_is_for_each_user() {
+    testkit::require!(virtual time);
+    let bench = Bench::new();
+    bench.write("cinema.py", include_str!("fixes_cinema.py"));
+    bench.write("plan.toml", CINEMA_PLAN);
+    let visit = ["run", "plan.toml", "--record", "visit.har", "--", "python3", "cinema.py", "visit", "{addr}"];
+    bench.assize(&visit).expect(0);
+    let pairs = r#"--set=api.pairs=[["POST /bookings", "POST /bookings"], ["POST /ratings", "POST /ratings"]]"#;
+    let quick = ["--times=4", "--jobs=1", "--set=api.settle=1s", "--set=recovery.timeout=2s"];
+    bench.assize(&[&["explore", "plan.toml", "--har", "visit.har", pairs], &quick[..]].concat()).expect(1).says(&[
+        "allow one row of `bookings` for each `seat`: CREATE",
+        "allow one row of `ratings` for each `film` and `user_id`: CREATE",
+    ]);
 }

@@ -101,7 +101,7 @@ fn block_unfinished_tests(run: &SearchRun, ledger: &mut TestLedger) {
     }
 }
 
-/// Like `tested 5 of 9 pairs; the others: 3 impossible, 1 not reached in time`.
+/// Like `tested 5 of 9 pairs; the others: 3 impossible, 1 not reached`.
 fn count_line(ledger: &TestLedger, tests: &[TestName], noun: &str) -> String {
     let mut others = BTreeMap::<&str, usize>::new();
     for test in tests {
@@ -110,7 +110,7 @@ fn count_line(ledger: &TestLedger, tests: &[TestName], noun: &str) -> String {
             Some(TestEnd::Impossible) => "impossible",
             Some(TestEnd::Independent) => "independent",
             Some(_) => "blocked",
-            None => "not reached in time",
+            None => "not reached",
         };
         *others.entry(why).or_default() += 1;
     }

@@ -30,9 +30,11 @@ pub(super) fn unique_indexes(race: &Race<'_>) -> Vec<Constraint> {
         let mut indexes = pair.indexes_for_lookups(race);
         indexes.sort_by_key(|(columns, among)| std::cmp::Reverse((columns.len(), among.len())));
         indexes.extend(pair.index_for_input(race));
-        for (columns, among) in indexes {
+        for (mut columns, among) in indexes {
+            columns.retain(|column| !race.names_owner(pair.table, column));
             let has_input = columns.iter().any(|column| pair.is_sent(race, column) && !pair.is_reference(race, column));
-            let is_narrow = has_input || (columns.len() + among.len() > 1 && !pair.is_summed(race));
+            let has_several_parts = !columns.is_empty() && columns.len() + among.len() > 1;
+            let is_narrow = has_input || (has_several_parts && !pair.is_summed(race));
             let constraint = Constraint { table: pair.table.clone(), rule: ConstraintRule::Unique { columns, among } };
             if is_narrow && !found.contains(&constraint) {
                 found.push(constraint);

@@ -67,7 +67,8 @@ fn tables_to_lock(race: &Race<'_>) -> Vec<String> {
     for table in &race.wrong_tables {
         let row =
             changes().find(|change| change.table == *table).and_then(|it| it.after.as_ref().or(it.before.as_ref()));
-        let references = row.into_iter().flatten().filter(|(_, value)| !value.is_null());
+        let references =
+            row.into_iter().flatten().filter(|(column, value)| !value.is_null() && !race.names_owner(table, column));
         parents.extend(references.filter_map(|(column, _)| race.reader.parent_of(table, column)));
     }
     let mut all = Vec::new();

@@ -23,6 +23,7 @@ fn candidates(statements: &str, rows: &[RowChange], sent: &[&str]) -> Vec<String
         limit: None,
         sent: sent.iter().map(ToString::to_string).collect(),
         deciding: BTreeSet::new(),
+        owner_columns: &OwnerColumns::new(),
     };
     let describe = |fix: Fix| match fix {
         Fix::Constraint(Constraint { rule: ConstraintRule::Unique { columns, among }, .. }) => {

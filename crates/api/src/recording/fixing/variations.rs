@@ -53,7 +53,7 @@ pub(crate) async fn is_accepted(replay: &mut Replay, index: usize, variation: &V
             sent.request = sent.request.with_values(&mut |context, value| variation.apply(context, value, is_second));
             sent
         };
-        are_accepted = are_accepted && visits::repeat_with(replay, index, &fill).await?.is_accepted;
+        are_accepted = are_accepted && visits::repeat_with(replay, StepId::first(index), &fill).await?.is_accepted;
     }
     replay.users = users;
     replay.undo(&start).await.map(|()| are_accepted)

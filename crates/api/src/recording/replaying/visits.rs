@@ -133,31 +133,31 @@ async fn count_successes(replay: &mut Replay, index: usize, are_varied: bool) ->
 
 /// Sends a write as its user would once more. With `variation`, it has other values where those must be unique.
 pub(super) async fn repeat(replay: &mut Replay, index: usize, variation: Option<usize>) -> ApiResult<VisitedStep> {
-    repeat_with(replay, index, &|replay| fill_varied(replay, StepId::first(index), variation)).await
+    let id = StepId::first(index);
+    repeat_with(replay, id, &|replay| fill_varied(replay, id, variation)).await
 }
 
 /// Makes the request of a step anew for each try.
 type Fill<'a> = &'a (dyn Fn(&mut Replay) -> LiveRequest + Sync);
 
-pub(crate) async fn repeat_with(replay: &mut Replay, index: usize, fill: Fill<'_>) -> ApiResult<VisitedStep> {
-    let id = StepId::first(index);
+pub(crate) async fn repeat_with(replay: &mut Replay, id: StepId, fill: Fill<'_>) -> ApiResult<VisitedStep> {
     replay.renew_token(id).await?;
-    let step = send_filled(replay, index, fill).await?;
-    if step.is_accepted || !replay.follows_page(index) {
+    let step = send_filled(replay, id, fill).await?;
+    if step.is_accepted || !replay.follows_page(id.index) {
         return Ok(step);
     }
     // The token of its form may be for one use.
     replay.reload_pages(id).await?;
-    send_filled(replay, index, fill).await
+    send_filled(replay, id, fill).await
 }
 
-async fn send_filled(replay: &mut Replay, index: usize, fill: Fill<'_>) -> ApiResult<VisitedStep> {
+async fn send_filled(replay: &mut Replay, id: StepId, fill: Fill<'_>) -> ApiResult<VisitedStep> {
     let before = replay.stores.mark().await?;
     let request = fill(replay);
     let response = replay.exchange(&request).await?;
-    replay.store_cookies(StepId::first(index), &response);
-    replay.channel.sleep(replay.file.step(index).lag).await?;
-    visited_step(replay, index, response, &before).await
+    replay.store_cookies(id, &response);
+    replay.channel.sleep(replay.file.step(id.index).lag).await?;
+    visited_step(replay, id.index, response, &before).await
 }
 
 pub(super) fn fill_varied(replay: &mut Replay, id: StepId, variation: Option<usize>) -> LiveRequest {

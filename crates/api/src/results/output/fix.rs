@@ -4,14 +4,28 @@ use crate::engine::text::excerpt;
 use crate::recording::fixing::Fix;
 use crate::stores::{Constraint, ConstraintRule};
 
+/// Of the candidates that have failed.
+const MAX_SHOWN_REJECTIONS: usize = 3;
+
 pub(crate) enum FixOutcome {
     Found(TestedFix),
-    /// With the number of candidates.
-    NonePassed(usize),
+    NonePassed(Vec<(Fix, Rejection)>),
     /// After an undo, the trial was legal even without a fix.
     NotRepeatable,
     BrokenOff(String),
     SwitchedOff,
+}
+
+/// Why a candidate has failed.
+pub(crate) enum Rejection {
+    RaceRemains,
+    LoserNotServed,
+    RefusesBoth,
+    ChangesSerialRuns,
+    RefusesOtherInput,
+    BreaksRecording,
+    Undecided,
+    BrokenOff(String),
 }
 
 pub(crate) struct TestedFix {
@@ -26,9 +40,7 @@ impl FixOutcome {
     pub fn lines(&self) -> Vec<String> {
         let line = match self {
             FixOutcome::Found(tested) => return tested.lines(),
-            FixOutcome::NonePassed(0) => return Vec::new(),
-            FixOutcome::NonePassed(1) => "One fix was tried, and it has not passed.".into(),
-            FixOutcome::NonePassed(count) => format!("{count} fixes were tried, and none has passed."),
+            FixOutcome::NonePassed(rejected) => return rejection_lines(rejected),
             FixOutcome::NotRepeatable => {
                 "No fix was tried, because the race needs a new start of the application.".into()
             }
@@ -38,6 +50,44 @@ impl FixOutcome {
             }
         };
         vec![line]
+    }
+}
+
+fn rejection_lines(rejected: &[(Fix, Rejection)]) -> Vec<String> {
+    let heading = match rejected.len() {
+        0 => return Vec::new(),
+        1 => "One fix was tried, and it did not pass:".into(),
+        count => format!("{count} fixes were tried, and none passed:"),
+    };
+    let line = |(fix, rejection): &(Fix, Rejection)| {
+        let attempt = match fix {
+            Fix::Constraint(constraint) => purpose(constraint),
+            Fix::Lock { table, .. } => format!("lock a row of `{table}`"),
+            Fix::Isolation(level) => format!("use the level {}", level.to_lowercase()),
+        };
+        format!("  {attempt}: {}", rejection.describe())
+    };
+    let mut lines = Vec::from_iter(rejected.iter().map(line));
+    // A table may be locked at its first read and at its last.
+    lines.dedup();
+    [heading].into_iter().chain(lines.into_iter().take(MAX_SHOWN_REJECTIONS)).collect()
+}
+
+impl Rejection {
+    fn describe(&self) -> String {
+        let reason = match self {
+            Rejection::RaceRemains => "the race remains",
+            Rejection::LoserNotServed => {
+                "one request then gets no response. The application may have to handle the database's error first"
+            }
+            Rejection::RefusesBoth => "both requests then fail",
+            Rejection::ChangesSerialRuns => "the requests then behave differently even one after the other",
+            Rejection::RefusesOtherInput => "it also refuses a second request that the application accepts",
+            Rejection::BreaksRecording => "the recording then no longer replays",
+            Rejection::Undecided => "the race could not be repeated with it",
+            Rejection::BrokenOff(why) => return excerpt(why),
+        };
+        reason.into()
     }
 }
 

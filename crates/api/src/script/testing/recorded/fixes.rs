@@ -16,14 +16,16 @@ use super::steps::{StepEngine, StepTest};
 use crate::engine::abort::{ApiResult, attempt};
 use crate::engine::judging::evidence::Evidence;
 use crate::engine::judging::model::{Execution, SerialModel};
-use crate::engine::trials::Thoroughness;
+use crate::engine::judging::verdict::{TestKind, UndecidedReason};
 use crate::engine::trials::schedule::FirstTrial;
+use crate::engine::trials::{TestReport, Thoroughness};
 use crate::recording::analysis::browsers::LiveRequest;
+use crate::recording::fixing::owners::{self, OwnerColumns};
 use crate::recording::fixing::variations::{self, Variation};
 use crate::recording::fixing::{Fix, Race};
 use crate::recording::replaying::replay::{Mismatches, Replay};
 use crate::recording::replaying::subject::state_before;
-use crate::results::output::fix::{FixOutcome, TestedFix};
+use crate::results::output::fix::{FixOutcome, Rejection, TestedFix};
 use crate::results::output::recorded_finding::wrong_tables;
 
 /// Without a hold, the two requests may miss each other.
@@ -40,9 +42,10 @@ struct FixTester<'t, 's> {
     test: &'t mut StepTest<'s>,
     replay: &'t mut Replay,
     race: &'t ConfirmedRace<'t>,
-    /// These three are what happens without any fix.
+    /// These four are what happens without any fix.
     serial: SerialModel,
     variations: Vec<Variation>,
+    owner_columns: OwnerColumns,
     mismatches: Option<Mismatches>,
 }
 
@@ -55,8 +58,15 @@ pub(super) async fn test(
         return Ok(FixOutcome::SwitchedOff);
     }
     replay.sandbox.set_testing_fixes(true).await?;
-    let mut tester =
-        FixTester { test, replay, race, serial: SerialModel::default(), variations: Vec::new(), mismatches: None };
+    let mut tester = FixTester {
+        test,
+        replay,
+        race,
+        serial: SerialModel::default(),
+        variations: Vec::new(),
+        owner_columns: OwnerColumns::new(),
+        mismatches: None,
+    };
     let outcome = attempt(tester.find_fix().await)?.unwrap_or_else(FixOutcome::BrokenOff);
     replay.sandbox.set_testing_fixes(false).await.map(|()| outcome)
 }
@@ -67,19 +77,28 @@ impl FixTester<'_, '_> {
             return Ok(FixOutcome::NotRepeatable);
         }
         if self.facts().has_duplicates() {
-            self.variations = variations::find_accepted(self.replay, self.test.steps[0].index).await?;
-        }
-        let candidates = self.facts().candidates();
-        for fix in &candidates {
-            let tested = attempt(self.try_fix(fix).await)?;
-            self.remove(fix).await?;
-            if let Ok(Some((tested, mismatches))) = tested
-                && self.are_usual(&mismatches).await?
-            {
-                return Ok(FixOutcome::Found(tested));
+            let index = self.test.steps[0].index;
+            self.variations = variations::find_accepted(self.replay, index).await?;
+            if self.test.kind == TestKind::Twice && self.replay.file.step(index).is_repeated {
+                match attempt(owners::find(self.replay, index, &self.variations).await)? {
+                    Ok(columns) => self.owner_columns = columns,
+                    // The second user may not get that far. The double click still has its fixes.
+                    Err(_) => self.replay.forget_position(),
+                }
             }
         }
-        Ok(FixOutcome::NonePassed(candidates.len()))
+        let mut rejected = Vec::new();
+        for fix in self.facts().candidates() {
+            let tested = attempt(self.try_fix(&fix).await)?.unwrap_or_else(|why| Err(Rejection::BrokenOff(why)));
+            self.remove(&fix).await?;
+            let rejection = match tested {
+                Ok((tested, mismatches)) if self.are_usual(&mismatches).await? => return Ok(FixOutcome::Found(tested)),
+                Ok(_) => Rejection::BreaksRecording,
+                Err(rejection) => rejection,
+            };
+            rejected.push((fix, rejection));
+        }
+        Ok(FixOutcome::NonePassed(rejected))
     }
 
     /// The control: after an undo, the race must still be there for a fix to end it.
@@ -111,21 +130,25 @@ impl FixTester<'_, '_> {
             limit: self.test.limit.as_ref(),
             sent: sent.map(|(_, value)| value.to_lowercase()).collect(),
             deciding: self.variations.iter().filter_map(Variation::only_value).map(|it| it.to_lowercase()).collect(),
+            owner_columns: &self.owner_columns,
         }
     }
 
     /// Unless it fails, also returns the steps that do not replay with it.
-    async fn try_fix(&mut self, fix: &Fix) -> ApiResult<Option<(TestedFix, Mismatches)>> {
+    async fn try_fix(&mut self, fix: &Fix) -> ApiResult<Result<(TestedFix, Mismatches), Rejection>> {
         let statement = self.apply(fix).await?;
-        let Some(refusal) = self.ends_race(fix).await? else { return Ok(None) };
+        let refusal = match self.ends_race(fix).await? {
+            Ok(refusal) => refusal,
+            Err(rejection) => return Ok(Err(rejection)),
+        };
         for variation in self.variations.iter().filter(|_| fix.is_unique_index()) {
             self.replay.go_to(state_before(&self.test.steps)).await?;
             if !variations::is_accepted(self.replay, self.test.steps[0].index, variation).await? {
-                return Ok(None);
+                return Ok(Err(Rejection::RefusesOtherInput));
             }
         }
         let mismatches = self.replay.find_mismatches().await?;
-        Ok(Some((TestedFix { fix: fix.clone(), statement, refusal }, mismatches)))
+        Ok(Ok((TestedFix { fix: fix.clone(), statement, refusal }, mismatches)))
     }
 
     /// Returns the statement of a constraint.
@@ -149,7 +172,7 @@ impl FixTester<'_, '_> {
     }
 
     /// If so, returns what the losing request gets, unless both succeed.
-    async fn ends_race(&mut self, fix: &Fix) -> ApiResult<Option<Option<(u16, String)>>> {
+    async fn ends_race(&mut self, fix: &Fix) -> ApiResult<Result<Option<(u16, String)>, Rejection>> {
         let FixTester { test, replay, race, serial, .. } = self;
         let mut engine = test.quick_engine(replay, race.trial).await?;
         let orders = test.kind.whole_orders();
@@ -162,23 +185,27 @@ impl FixTester<'_, '_> {
             engine.model = serial.clone();
             let is_legal = send_race(&mut engine, race.trial).await?;
             let mut refusals = engine.subject.refusals_in_trial();
-            if !is_legal || refusals.len() > 1 {
-                return Ok(None);
+            if !is_legal {
+                return Ok(Err(rejection(&engine.report)));
+            }
+            if refusals.len() > 1 {
+                return Ok(Err(Rejection::RefusesBoth));
             }
             engine.model = SerialModel::with_masks(&serial.masks);
             engine.run_in_turn(&orders, 1).await?;
             if !engine.model.runs.iter().all(|run| is_like_one_of(run, serial)) {
-                return Ok(None);
+                return Ok(Err(Rejection::ChangesSerialRuns));
             }
             engine.test_race(thoroughness, &mut test.session.rng).await?;
             let report = &engine.report;
             let has_held = race.trial.schedule.fault().is_none() || !report.hits.is_empty();
-            Ok((has_held && report.violations.is_empty() && report.undecided.is_empty()).then(|| refusals.pop()))
+            let is_gone = has_held && report.violations.is_empty() && report.undecided.is_empty();
+            Ok(if is_gone { Ok(refusals.pop()) } else { Err(rejection(report)) })
         };
         let result: ApiResult<_> = work.await;
         let has_kept_edit = fix.edit().is_some() && keeps_statements(&engine.model);
         let finished = engine.subject.finish().await;
-        if has_kept_edit && !matches!(result, Ok(Some(_))) {
+        if has_kept_edit && !matches!(result, Ok(Ok(_))) {
             replay.forget_position();
         }
         finished.and(result)
@@ -190,6 +217,17 @@ impl FixTester<'_, '_> {
             self.mismatches = Some(self.replay.find_mismatches().await?);
         }
         Ok(mismatches.is_subset(self.mismatches.as_ref().unwrap_or(&BTreeSet::new())))
+    }
+}
+
+/// For trials that were not all legal.
+fn rejection(report: &TestReport) -> Rejection {
+    if !report.violations.is_empty() {
+        Rejection::RaceRemains
+    } else if report.undecided.contains(&UndecidedReason::NotServed) {
+        Rejection::LoserNotServed
+    } else {
+        Rejection::Undecided
     }
 }
 
