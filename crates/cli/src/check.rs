@@ -16,10 +16,11 @@ use ::check::{Model, Options};
 use base::units::show_count;
 use history::import::{self, Format, Import, ImportOptions};
 use history::{Function, History};
+use report::junit::{self, TestCase, TestStatus, TestSuite};
 use runner::record::RunRecord;
 use runner::{CustomModel, Folder, HistoryChecker, analysis};
 
-use crate::exit::{CliError, CliResult, Exit, usage, worse};
+use crate::exit::{CliError, CliResult, Exit, usage, worse, write_file};
 use crate::list;
 use output::{FileVerdict, OutputOptions};
 use watchdog::{CheckLimits, WorkerEnd, WorkerHandle};
@@ -50,23 +51,46 @@ pub fn command(paths: &[PathBuf], options: &CheckOptions) -> CliResult {
         return crate::python::check(master, paths, options);
     }
     let output = OutputOptions { json: options.json, draw: options.draw.clone() };
-    let mut exits = Vec::new();
+    let mut ends = Vec::new();
+    let print = |verdict: FileVerdict| (verdict.print(&output), verdict.text());
     let on_result = |result: CliResult<FileVerdict>| {
-        exits.push(result.map_or_else(CliError::print, |verdict| verdict.print(&output)));
+        ends.push(match result {
+            Ok(verdict) => print(verdict),
+            Err(error) => {
+                let text = error.text().to_string();
+                (error.print(), text)
+            }
+        });
     };
     let files = paths.to_vec();
     match watchdog::supervise(&limits, move |worker| job.check_all(&files, worker), on_result) {
         WorkerEnd::Finished => {}
-        WorkerEnd::Crashed => exits.push(Exit::Bug),
+        WorkerEnd::Crashed => ends.resize(paths.len().max(ends.len() + 1), (Exit::Bug, "assize has crashed".into())),
         WorkerEnd::Stopped(reason, activity) => {
-            let finished = exits.len();
+            let finished = ends.len();
             for (at, path) in paths.iter().enumerate().skip(finished) {
                 let activity = if at == finished { &activity } else { watchdog::NOT_BEGUN };
-                exits.push(FileVerdict::unchecked(path, format!("{reason}: {activity}")).print(&output));
+                ends.push(print(FileVerdict::unchecked(path, format!("{reason}: {activity}"))));
             }
         }
     }
-    Ok(exits.into_iter().fold(Exit::Success, worse))
+    if let Some(file) = &options.junit {
+        write_file(file, junit_document(paths, &ends))?;
+    }
+    Ok(ends.into_iter().map(|(exit, _)| exit).fold(Exit::Success, worse))
+}
+
+/// A test for each history, from its exit code and what was printed.
+fn junit_document(paths: &[PathBuf], ends: &[(Exit, String)]) -> String {
+    let tests = paths.iter().zip(ends).map(|(path, (exit, text))| {
+        let status = match exit {
+            Exit::Success => TestStatus::Passed,
+            Exit::Invalid => TestStatus::Failure,
+            _ => TestStatus::Error,
+        };
+        TestCase::new(path.display().to_string(), status, text)
+    });
+    junit::document("assize check", 0.0, &[TestSuite::new("histories", "histories".into(), tests.collect())])
 }
 
 /// The validated command line.
@@ -217,6 +241,7 @@ impl CheckJob {
         let report = checker.check_registers(&history, model, &mut request).map_err(usage)?;
         let workload = if history.operations.function.contains(&Function::Cas) { "cas-register" } else { "register" };
         let verdict = FileVerdict::new(path, workload, report, start.elapsed().as_secs_f64(), skipped);
+        let verdict = verdict.with_process_names(&history.labels);
         self.certified(verdict, "register", &request, || Ok(Subject::Registers(Box::new(history))))
     }
 

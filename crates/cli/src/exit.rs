@@ -68,6 +68,10 @@ pub struct CliError {
 pub type CliResult<T = Exit> = Result<T, CliError>;
 
 impl CliError {
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
     pub fn print(self) -> Exit {
         eprintln!("{}", printable_lines(&self.text));
         self.exit

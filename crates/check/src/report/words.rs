@@ -113,8 +113,9 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// Formats a time in seconds, to the microsecond.
+    /// Formats a time in seconds, to the microsecond. The small times of a handwritten history stay as they are.
     pub fn instant(self, time: Time) -> String {
-        format!("{:.6} s", time.seconds())
+        const SMALL_NANOS: u64 = 10_000;
+        if time.0 < SMALL_NANOS { format!("{} ns", time.0) } else { format!("{:.6} s", time.seconds()) }
     }
 }

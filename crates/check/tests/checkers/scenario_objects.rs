@@ -147,7 +147,7 @@ fn a_race_that_a_read_has_cleared_is_not_blamed() {
     expect![[r#"
         invalid
         stale read, key b
-        process "existing data" wrote 8 (0.000000 s to 0.000000 s). After that process "1, operation 2" wrote 2 (0.003000 s to 0.004000 s): so 2 came after 8.
+        process "existing data" wrote 8 (1 ns to 1 ns). After that process "1, operation 2" wrote 2 (0.003000 s to 0.004000 s): so 2 came after 8.
         But at 0.005000 s process 2 sent a query and read 8 (returned at 0.006000 s), 1.00 ms after process "1, operation 2"'s write of 2 had returned: so 8 came after 2.
         Each value was written once, so 8 cannot come both before and after 2.
         p0 at `s`, from 0.001 s to 0.002 s: s

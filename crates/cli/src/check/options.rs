@@ -62,6 +62,9 @@ pub struct CheckOptions {
     /// diverged first and when (1)
     #[arg(long, value_name = "RUN", conflicts_with_all = ["questions", "certify", "certificate", "model", "workload", "draw"])]
     pub same_as: Option<PathBuf>,
+    /// Also write the verdicts to this file as JUnit XML, with a test for each history
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["questions", "same_as", "spark"])]
+    pub junit: Option<PathBuf>,
     /// One JSON object a line
     #[arg(long)]
     pub json: bool,

@@ -244,6 +244,15 @@ impl FileVerdict {
         FileVerdict { certificate: Some(certificate), ..self }
     }
 
+    /// Gives the steps the names that their processes have in a history of registers.
+    pub fn with_process_names(mut self, labels: &history::Labels) -> FileVerdict {
+        for step in self.steps.values_mut() {
+            let name = excerpt(&labels.process_name(step.process)).into_owned();
+            step.process_name = Some(name).filter(|name| *name != step.process.to_string());
+        }
+        self
+    }
+
     /// The checker's report.
     pub fn report(&self) -> &Report {
         &self.report
@@ -285,7 +294,7 @@ impl FileVerdict {
         if output.json {
             println!("{}", serde_json::to_string(&self.line()).expect("plain data serialises"));
         } else {
-            self.print_text();
+            println!("{}", self.text());
         }
         let drawn = output.draw.as_ref().map_or(Ok(()), |folder| self.draw(folder, !output.json));
         match drawn {
@@ -298,11 +307,12 @@ impl FileVerdict {
         }
     }
 
-    fn print_text(&self) {
+    /// The verdict and its explanation, as the terminal shows them.
+    pub fn text(&self) -> String {
         if self.report.model.is_empty() {
-            println!("{}: {}", self.path.display(), self.report.verdict);
-            return;
+            return format!("{}: {}", self.path.display(), self.report.verdict);
         }
+        let mut text = Vec::new();
         let operations = operations(self.report.operations);
         let milliseconds = self.seconds * 1e3;
         let file = self.path.display();
@@ -313,37 +323,41 @@ impl FileVerdict {
         match self.differing_run() {
             Some(RunVerdict { headline, reasons, .. }) => {
                 let because: String = reasons.iter().take(1).map(|reason| format!(": {}", printable(reason))).collect();
-                println!("{file}: {workload}: the run is {headline}{because}");
-                reasons.iter().skip(1).for_each(|reason| println!("  {}", printable(reason)));
-                println!("  the recorded operations: {history_verdict}");
+                text.push(format!("{file}: {workload}: the run is {headline}{because}"));
+                text.extend(reasons.iter().skip(1).map(|reason| format!("  {}", printable(reason))));
+                text.push(format!("  the recorded operations: {history_verdict}"));
             }
-            None => println!("{file}: {workload}: {history_verdict}"),
+            None => text.push(format!("{file}: {workload}: {history_verdict}")),
         }
-        if let Some(RunVerdict { what_happened: Some(text), .. }) = &self.run {
-            println!("  {text}");
+        if let Some(RunVerdict { what_happened: Some(story), .. }) = &self.run {
+            text.push(format!("  {story}"));
         }
         if let Some(remark) = &self.remark {
-            println!("  {remark}");
+            text.push(format!("  {remark}"));
         }
         if let Some((count, first)) = &self.skipped {
             let s = if *count == 1 { "" } else { "s" };
-            println!("  {count} malformed event{s} skipped, the first: {first}");
+            text.push(format!("  {count} malformed event{s} skipped, the first: {first}"));
         }
-        self.print_isolation();
+        self.add_isolation(&mut text);
         for anomaly in &self.report.anomalies {
-            println!("  {}", anomaly.title);
-            anomaly.story.iter().for_each(|sentence| println!("    {sentence}"));
+            text.push(format!("  {}", anomaly.title));
+            text.extend(anomaly.story.iter().map(|sentence| format!("    {sentence}")));
             if let Some(lines) = self.lines(anomaly) {
-                println!("    in the file: {lines}");
+                text.push(format!("    in the file: {lines}"));
             }
         }
         let hidden = self.report.broken.saturating_sub(self.report.anomalies.len());
         if hidden > 0 {
-            println!("  and {hidden} more");
+            text.push(format!("  and {hidden} more"));
         }
         if let Some(CertificateSummary { file, what, again, .. }) = &self.certificate {
-            println!("  {} {file}: {what}", if *again { "checked again by the certificate" } else { "certificate" });
+            text.push(format!(
+                "  {} {file}: {what}",
+                if *again { "checked again by the certificate" } else { "certificate" }
+            ));
         }
+        text.join("\n")
     }
 
     /// The file lines of a witness's operations: `T0 in lines 1 and 3, T1 in line 2`.
@@ -361,22 +375,22 @@ impl FileVerdict {
         Some(locations.join(", "))
     }
 
-    fn print_isolation(&self) {
+    fn add_isolation(&self, text: &mut Vec<String>) {
         let Some(isolation) = &self.report.isolation else { return };
         if let (Some(tool), Some(tool_level)) = (self.levels_with_sessions, level::tool_name(self.report.model)) {
-            println!(
+            text.push(format!(
                 "  the levels of {tool} keep the order of sessions: its `{tool_level}` is `{}`",
                 self.report.model
-            );
+            ));
         }
         let list = |names: &[&str]| if names.is_empty() { "none".to_string() } else { names.join(", ") };
         let strongest = list(&isolation.strongest);
         let weakest = list(&isolation.weakest_violated);
-        println!("  strongest that hold: {strongest}; weakest violated: {weakest}");
+        text.push(format!("  strongest that hold: {strongest}; weakest violated: {weakest}"));
         if !isolation.found.is_empty() {
             let show = |count| if count > 1 { format!(" ({count})") } else { String::new() };
             let found = isolation.found.iter().map(|found| format!("{}{}", found.name, show(found.count)));
-            println!("  anomalies: {}", found.collect::<Vec<_>>().join(", "));
+            text.push(format!("  anomalies: {}", found.collect::<Vec<_>>().join(", ")));
         }
     }
 

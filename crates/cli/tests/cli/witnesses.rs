@@ -65,3 +65,24 @@ fn a_table_is_checked_whole_and_a_wrong_one_is_corrected() {
     let told = bench.assize(&["check", "--questions", "table.tsv", "--corrections", "corrections.tsv"]).expect(0).out;
     assert!(told.contains("0 of 1 agree, 1 corrected") && told.contains("corrected: 2 came out before 1"), "{told}");
 }
+
+#[test]
+fn junit_has_a_test_for_each_history_and_small_times_and_names_stay() {
+    let bench = Bench::new();
+    let operation = |process: &str, f: &str, value: u32, sent: u32| {
+        let fields =
+            json!({"process": process, "f": f, "value": value, "outcome": "ok", "sent": sent, "done": sent + 5});
+        format!("{fields}\n")
+    };
+    let writes = operation("ann", "write", 1, 10) + &operation("ann", "write", 2, 20);
+    bench.write("good.jsonl", &(writes.clone() + &operation("bob", "read", 2, 30)));
+    bench.write("stale.jsonl", &(writes + &operation("bob", "read", 1, 30)));
+    let check = ["check", "--junit", "junit.xml", "good.jsonl", "stale.jsonl", "missing.jsonl"];
+    bench.assize(&check).expect(66).says(&["wrote 1 (10 ns to 15 ns)"]);
+    let xml = std::fs::read_to_string(bench.path("junit.xml")).unwrap();
+    for part in [r#"tests="3" failures="1" errors="1""#, r#"name="stale.jsonl" time="0.000"><failure"#, "stale read"] {
+        assert!(xml.contains(part), "{xml}");
+    }
+    let lines = bench.assize(&["check", "--json", "stale.jsonl"]).expect(1).json();
+    assert_eq!(lines[0]["witness"]["steps"][0]["process_name"], "ann");
+}
