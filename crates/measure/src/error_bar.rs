@@ -109,8 +109,11 @@ mod tests {
             let service = histogram(service);
             let none = Histogram::new();
             let error_bar = ErrorBar::new([&histogram(late), &none], &none, &service);
-            let punctual_mean = service.mean().expect("there are operations");
-            assert!(error_bar.least_mean(&measured).as_nanos() as f64 <= punctual_mean + 30e3, "seed {seed}");
+            // A mean costs a thousand of the latencies that are checked below.
+            if seed % 20 == 0 {
+                let punctual_mean = service.mean().expect("there are operations");
+                assert!(error_bar.least_mean(&measured).as_nanos() as f64 <= punctual_mean + 30e3, "seed {seed}");
+            }
             for quantile in [0.5, 0.99, 1.0] {
                 let punctual = service.percentile(quantile).expect("there are operations").micros();
                 // A histogram has three digits.

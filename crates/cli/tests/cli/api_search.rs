@@ -90,7 +90,7 @@ fn has_learnt(bench: &Bench) -> bool {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "a search: cargo xtask accept more-searches"]
 fn a_saved_race_is_one_file_and_a_search_from_it_begins_with_its_pair() {
     testkit::require!(virtual time);
     let bench = project(&[ENVS, UPDATES]);

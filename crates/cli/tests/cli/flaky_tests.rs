@@ -66,7 +66,7 @@ fn compile_go(bench: &Bench, flags: &[&str], body: &str) {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "a search: cargo xtask accept more-searches"]
 fn a_goroutine_outruns_its_starter() {
     testkit::require!(virtual time);
     testkit::require!(&["go"], root = false);
@@ -80,7 +80,7 @@ fn a_goroutine_outruns_its_starter() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "a search: cargo xtask accept more-searches"]
 fn a_deadlock_between_inlined_locks_is_named_although_a_timer_hides_it_from_go() {
     testkit::require!(virtual time);
     testkit::require!(&["go"], root = false);

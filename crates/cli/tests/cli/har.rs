@@ -170,7 +170,7 @@ fn a_search_passes_without_a_write_only_once_its_api_file_accepts_that() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "a search: cargo xtask accept more-searches"]
 fn a_finding_is_confirmed_without_undo_in_spite_of_random_keys() {
     testkit::require!(virtual time);
     testkit::require!(&["pg_createcluster", "/usr/lib/python3/dist-packages/psycopg2"]);

@@ -5,7 +5,7 @@ use super::{blocks, fenced_blocks, run_script};
 use crate::bench::{Bench, root};
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "takes minutes: cargo xtask accept tutorials"]
 fn a_crash_bug_is_found_and_corrected() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);
