@@ -105,5 +105,6 @@ fn an_index_has_the_user_only_if_the_rule_is_for_each_user() {
     bench.assize(&[&["explore", "plan.toml", "--har", "visit.har", pairs], &quick[..]].concat()).expect(1).says(&[
         "allow one row of `bookings` for each `seat`: CREATE",
         "allow one row of `ratings` for each `film` and `user_id`: CREATE",
+        "The losing request gets no response",
     ]);
 }

@@ -1,6 +1,7 @@
 """A cinema on SQLite: `serve IP PORT FOLDER`, or a user's `visit ADDRESS`.
 
 A seat is booked once by anybody, and a film is rated once by each user. Both checks are racy.
+An error of the database is not handled, so its request gets no response.
 """
 
 import json
@@ -24,6 +25,8 @@ def connect():
 
 def answer(sql, path, token, body):
     if path == "/signup":
+        if sql("SELECT 1 FROM users WHERE name = ?", (body["username"],)).fetchall():
+            return 409, {}
         token = secrets.token_hex(16)
         sql("INSERT INTO users (name, token) VALUES (?, ?)", (body["username"], token))
         return 201, {"token": token}
@@ -50,10 +53,7 @@ class Handler(BaseHTTPRequestHandler):
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         token = self.headers.get("Authorization", "").removeprefix("Bearer ")
         with connect() as database:
-            try:
-                status, reply = answer(database.execute, self.path, token, body)
-            except sqlite3.Error:
-                status, reply = 500, {}
+            status, reply = answer(database.execute, self.path, token, body)
         text = json.dumps(reply).encode()
         self.send_response(status)
         self.send_header("Content-Type", "application/json")

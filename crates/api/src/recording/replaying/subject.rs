@@ -34,6 +34,9 @@ pub(crate) struct RecordedSteps<'a> {
     pub partner: PartnerState,
     /// Whether each execution loads its pages anew, for a token that works only once or for a version.
     pub reloads_pages: bool,
+    /// Whether a request of a trial that gets no response counts as a 500. Some servers close the connection when the
+    /// application does not handle an error.
+    pub expects_errors: bool,
     steps: Vec<StepId>,
     repeats: Repeats,
     /// Whether each execution sends the earlier steps again, because no undo brings its token back.
@@ -139,6 +142,7 @@ impl<'a> RecordedSteps<'a> {
             before,
             is_used: false,
             reloads_pages: false,
+            expects_errors: false,
             is_throttled: false,
             new_starts: None,
             current: CurrentExecution::default(),
@@ -310,10 +314,13 @@ impl<'a> RecordedSteps<'a> {
             Some((_, fault)) => LINGER + fault.effect.wait(),
             None => LINGER,
         };
-        let (responses, has_hit) = match schedule.fault() {
+        let (mut responses, has_hit) = match schedule.fault() {
             Some((_, fault)) => self.replay.calls.with_fault(fault.settings(TAG), linger, exchange).await?,
             None => (exchange.await?, false),
         };
+        if self.expects_errors {
+            responses.iter_mut().filter(|response| response.status == 0).for_each(|response| response.meaning = 500);
+        }
         trial.fault = if has_hit { schedule.describe_fault() } else { None };
         trial.responses.clone_from(&responses);
         self.trial_requests.clone_from(&self.current.requests);

@@ -77,9 +77,7 @@ impl Rejection {
     fn describe(&self) -> String {
         let reason = match self {
             Rejection::RaceRemains => "the race remains",
-            Rejection::LoserNotServed => {
-                "one request then gets no response. The application may have to handle the database's error first"
-            }
+            Rejection::LoserNotServed => "one request then gets no response",
             Rejection::RefusesBoth => "both requests then fail",
             Rejection::ChangesSerialRuns => "the requests then behave differently even one after the other",
             Rejection::RefusesOtherInput => "it also refuses a second request that the application accepts",
@@ -98,6 +96,9 @@ impl TestedFix {
                 format!(
                     "The losing request gets {answer}, until the application repeats a transaction that the database refuses."
                 )
+            }
+            Some((0, _)) => {
+                "The losing request gets no response, until the application handles the database's error.".into()
             }
             Some((500.., answer)) => {
                 format!("The losing request gets {answer}, until the application handles the database's error.")

@@ -175,6 +175,8 @@ impl FixTester<'_, '_> {
     async fn ends_race(&mut self, fix: &Fix) -> ApiResult<Result<Option<(u16, String)>, Rejection>> {
         let FixTester { test, replay, race, serial, .. } = self;
         let mut engine = test.quick_engine(replay, race.trial).await?;
+        // With a lock, a request without a response may be stuck.
+        engine.subject.expects_errors = matches!(fix, Fix::Constraint(_));
         let orders = test.kind.whole_orders();
         let thoroughness = Thoroughness {
             is_symmetric: test.steps[0].index == test.steps[1].index,
