@@ -415,8 +415,8 @@ impl<'k> Constraints<'k> {
         }
         let hint = "set `faults.beyond_quorum = true` to allow faults that take down a majority";
         let members = self.nodes - self.topology.spared.len();
-        // An application has no quorum of its dependencies.
-        let minority = (members.saturating_sub(1) / 2).max(usize::from(members < self.nodes));
+        // A single server has no quorum, and neither have the dependencies of an application.
+        let minority = (members.saturating_sub(1) / 2).max(usize::from(members == 1 || members < self.nodes));
         let disabling_kind = kinds.iter().find(|kind| {
             kind.kind().needs.iter().any(|need| {
                 matches!(need, Requirement::ProcessControl | Requirement::Disk | Requirement::ResourceLimits)

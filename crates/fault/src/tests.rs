@@ -496,6 +496,16 @@ fn an_injection_resolves_to_the_same_changes_always() {
 }
 
 #[test]
+fn random_faults_may_kill_a_single_node_but_not_one_of_two() {
+    for (nodes, is_allowed) in [(1, true), (2, false)] {
+        let text = format!("nodes = {nodes}\nfaults.random = {{ kinds = ['kill'], targets = ['random'] }}");
+        let document = Document::parse("plan.toml", &text).unwrap();
+        read(&document, 1, Duration::from_secs(30));
+        assert_eq!(document.finish().is_ok(), is_allowed, "{nodes}");
+    }
+}
+
+#[test]
 fn overlapping_random_faults_are_allowed_on_request() {
     let text = "[faults]\nbeyond_quorum = true\n[faults.random]\noverlap = true\ngap = '500ms'\nlasts = '4s'\nkinds = ['kill']\ntargets = ['all']";
     let document = Document::parse("plan.toml", text).unwrap();
