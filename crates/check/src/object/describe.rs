@@ -1,7 +1,6 @@
 //! Describes one operation on an object in a sentence, for counterexamples.
 
-use crate::report::words::client;
-use base::Time;
+use crate::report::words::{client, short_time};
 use history::Outcome;
 use history::object::{Call, NOTHING, ObjectAction, Objects, SUBSCRIBES};
 
@@ -9,9 +8,9 @@ use history::object::{Call, NOTHING, ObjectAction, Objects, SUBSCRIBES};
 pub fn sentence(history: &Objects, call: &Call) -> String {
     let when = match call.outcome {
         Outcome::Info if !history.has_times() => ", outcome unknown".to_string(),
-        Outcome::Info => format!(", invoked at {}, outcome unknown", Time(call.invoked)),
+        Outcome::Info => format!(", invoked at {}, outcome unknown", short_time(call.invoked)),
         _ if !history.has_times() => String::new(),
-        _ => format!(", from {} to {}", Time(call.invoked), Time(call.completed)),
+        _ => format!(", from {} to {}", short_time(call.invoked), short_time(call.completed)),
     };
     let failed = if call.outcome == Outcome::Fail { " in vain" } else { "" };
     format!("{} {}{failed}{when}", client(&history.labels, call.process), describe_action(history, call))

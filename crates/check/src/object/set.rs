@@ -7,7 +7,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use base::Time;
 use history::object::{NOTHING, ObjectAction, Objects};
 use history::verdicts::sort::sort_by_key;
 use history::verdicts::{AnomalyType, Options};
@@ -16,6 +15,7 @@ use super::element::each_element;
 use super::model::Set;
 use super::search::decide as search;
 use super::{Exactness, Findings, KeyHistory, Object, each_key};
+use crate::report::words::short_time;
 
 /// A set: add, remove, contains, and reads of all.
 pub static LINEARIZABLE_SET: Object = Object {
@@ -254,7 +254,7 @@ fn every_read(part: KeyHistory<'_>, linearizable: bool) -> Findings {
         let present = seen.last().map(|&read| reads[read as usize]);
         let reappeared = present.filter(|&present| history.calls[present].invoked > history.calls[absent].invoked);
         stable += usize::from(reappeared.is_some());
-        let delay = Time(history.calls[absent].invoked - present_by);
+        let delay = short_time(history.calls[absent].invoked - present_by);
         let later = if history.has_times() { format!("{delay} later") } else { "later".to_string() };
         if reappeared.is_none() {
             let because =

@@ -17,6 +17,14 @@ pub fn client(labels: &Labels, number: u32) -> String {
     if labels.has_nodes() && name == number.to_string() { format!("p{number}") } else { process(&name) }
 }
 
+/// Below this, a time is from a handwritten history, and would be rounded to nothing in seconds.
+const SMALL_NANOS: u64 = 10_000;
+
+/// Formats a time or a delay in seconds, to the millisecond, unless it is a small one.
+pub(crate) fn short_time(nanos: u64) -> String {
+    if (1..SMALL_NANOS).contains(&nanos) { format!("{nanos} ns") } else { Time(nanos).to_string() }
+}
+
 /// The location of an anomaly of one key. A history without keys has only one register.
 pub fn key_location(history: &History, key: u32) -> AnomalyLocation {
     if history.labels.has_keys() { AnomalyLocation::Key(history.key_name(key)) } else { AnomalyLocation::WholeHistory }
@@ -115,7 +123,6 @@ impl<'a> Words<'a> {
 
     /// Formats a time in seconds, to the microsecond. The small times of a handwritten history stay as they are.
     pub fn instant(self, time: Time) -> String {
-        const SMALL_NANOS: u64 = 10_000;
         if time.0 < SMALL_NANOS { format!("{} ns", time.0) } else { format!("{:.6} s", time.seconds()) }
     }
 }

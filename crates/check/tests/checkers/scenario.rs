@@ -100,7 +100,7 @@ fn ids_and_registers_go_to_their_own_checkers() {
         expect![[r#"
         invalid
         duplicate id, id 1
-          process 0 was given the id 1, from 0.000 s to 0.001 s
+          process 0 was given the id 1, from 3 ns to 0.001 s
           process 4 was given the id 1, from 0.008 s to 0.009 s
           the id 1 was given out twice
           p0 at `a step`, from 0.000 s to 0.001 s: GET /x
