@@ -163,7 +163,8 @@ def test_a_crash_that_no_test_notices_fails_the_session():
 def test_nothing_outlives_pytest(signal_number):
     Path("redis.toml").write_text(REDIS_PLAN)
     Path("test_hang.py").write_text("def test_it(assize): print(assize.fault('pause', target='n1')); input()")
-    arguments = ["pytest", "--assize=redis.toml", "-s", "test_hang.py"]
+    # A shell's background job ignores SIGINT, and its children inherit that.
+    arguments = ["env", "--default-signal=INT", "pytest", "--assize=redis.toml", "-s", "test_hang.py"]
     with subprocess.Popen(arguments, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as session:
         assert any("<Fault" in line for line in session.stdout)
         started = descendants(session.pid)
