@@ -30,8 +30,12 @@ pub(super) fn history_tables(tables: &BTreeMap<String, Table>, writes: &[&[RowCh
     let versioned = Vec::from_iter(writes.iter().filter_map(|&changes| {
         Some((changes, versions_in(tables, changes).find(|version| found.contains(version.table))?))
     }));
-    let revisions = tables.iter().filter(|(name, table)| has_revisions(name, table, &versioned));
-    found.extend(revisions.map(|(name, _)| name.clone()));
+    let is_parent_of_data = |name: &String| {
+        tables.iter().any(|(other, table)| !found.contains(other) && table.references.values().any(|it| it == name))
+    };
+    let revisions = tables.keys().filter(|name| has_revisions(tables, name, &versioned) && !is_parent_of_data(name));
+    let revisions = Vec::from_iter(revisions.cloned());
+    found.extend(revisions);
     found
 }
 
@@ -95,14 +99,18 @@ fn samples(changes: &[RowChange]) -> impl Iterator<Item = &RowChange> {
     })
 }
 
-/// Whether each of these writes adds one row to the table, whose key its version has in a column of its own.
-fn has_revisions(name: &str, table: &Table, versioned: &[(&[RowChange], Version)]) -> bool {
-    let [key] = &table.key[..] else { return false };
+/// Whether each of these writes adds one row to the table, and its version is known by that row's key together with
+/// the original's. A history's own counter is no such link, although it may keep step with the ids of the orders.
+fn has_revisions(tables: &BTreeMap<String, Table>, name: &str, versioned: &[(&[RowChange], Version)]) -> bool {
+    let [key] = &tables[name].key[..] else { return false };
     let mut linking_columns: Option<BTreeSet<String>> = None;
     for (changes, version) in versioned {
         let rows = Vec::from_iter(changes.iter().filter(|change| change.table == name));
         let [RowChange { before: None, after: Some(revision), .. }] = rows[..] else { return false };
-        let has_key = |column: &&String| version.row.get(*column) == revision.get(key);
+        let version_key = &tables[version.table].key;
+        let has_key = |column: &&String| {
+            version_key.len() > 1 && version_key.contains(column) && version.row.get(*column) == revision.get(key)
+        };
         let columns = BTreeSet::from_iter(version.own_columns().into_iter().filter(has_key).cloned());
         linking_columns.get_or_insert_with(|| columns.clone()).retain(|column| columns.contains(column));
     }
@@ -124,11 +132,14 @@ mod tests {
         change(table, Value::Null, row)
     }
 
-    fn found(keys: &[(&str, &str)], writes: &[Vec<RowChange>]) -> String {
+    fn tables(keys: &[(&str, &str)]) -> BTreeMap<String, Table> {
         let table = |key: &str| Table { key: key.split(' ').map(String::from).collect(), ..Table::default() };
-        let tables = BTreeMap::from_iter(keys.iter().map(|(name, key)| (name.to_string(), table(key))));
+        keys.iter().map(|(name, key)| (name.to_string(), table(key))).collect()
+    }
+
+    fn found(keys: &[(&str, &str)], writes: &[Vec<RowChange>]) -> String {
         let writes = Vec::from_iter(writes.iter().map(Vec::as_slice));
-        Vec::from_iter(history_tables(&tables, &writes)).join(" ")
+        Vec::from_iter(history_tables(&tables(keys), &writes)).join(" ")
     }
 
     #[test]
@@ -177,6 +188,30 @@ mod tests {
             insert("archive", json!({"id": 2, "sku": 1, "name": "Mug", "price": 9, "stock": 5})),
         ];
         assert_eq!(found(&[("products", "sku"), ("archive", "id")], &[archiving]), "");
+    }
+
+    #[test]
+    fn orders_are_no_revisions_although_their_ids_are_in_a_history() {
+        let checkout = |number: u32| {
+            let product = |stock: u32| json!({"sku": 7, "name": "Mug", "stock": stock});
+            let version = json!({"serial": number, "sku": 7, "name": "Mug", "stock": 9 - number});
+            vec![
+                change("products", product(10 - number), product(9 - number)),
+                insert("orders", json!({"id": number})),
+                insert("products_past", version),
+            ]
+        };
+        let writes = [checkout(1), checkout(2)];
+        assert_eq!(
+            found(&[("products", "sku"), ("orders", "id"), ("products_past", "serial")], &writes),
+            "products_past"
+        );
+
+        let mut tables = tables(&[("products", "sku"), ("orders", "id"), ("products_past", "sku serial")]);
+        let writes = writes.each_ref().map(Vec::as_slice);
+        assert!(history_tables(&tables, &writes).contains("orders"));
+        tables.entry("lines".into()).or_default().references.insert("order_id".into(), "orders".into());
+        assert!(!history_tables(&tables, &writes).contains("orders"));
     }
 
     #[test]
