@@ -39,12 +39,13 @@ const IGNORED_TESTS: &str = "the ignored tests";
 const LIST: &str = "listing the tests";
 const UNUSED_TESTS: &str = "tests that nothing runs";
 const PYTEST: &str = "tests of the pytest plugin";
+const CLIPPY: &str = "clippy";
 
 /// A lint's name and its function.
 type Lint = (&'static str, fn(&Settings) -> Result<(), String>);
 
-const LINTS: [Lint; 4] = [
-    ("clippy", |_| clippy()),
+/// These need what [`TestRun::install`] brings.
+const LINTS: [Lint; 3] = [
     ("ruff and mypy", |_| python::lint()),
     ("ESLint and TypeScript", |_| javascript::lint()),
     ("the site of the manual", |settings| site::check(settings.install)),
@@ -63,8 +64,8 @@ pub fn run(arguments: &[String]) -> Result<(), String> {
         }
     }
     let checklist = Checklist::create(&checklist_file(), &settings)?;
-    let steps =
-        [RUSTFMT, CARGO_TEST, IGNORED_TESTS, UNUSED_TESTS, PYTEST].into_iter().chain(LINTS.map(|(name, _)| name));
+    let steps = [RUSTFMT, CLIPPY, CARGO_TEST, IGNORED_TESTS, UNUSED_TESTS, PYTEST];
+    let steps = steps.into_iter().chain(LINTS.map(|(name, _)| name));
     steps.chain(settings.install.then_some(INSTALL)).for_each(|step| checklist.add_step(step));
     TestRun { settings, cargo_test_first, checklist, times: Times::default() }.run()
 }
@@ -132,6 +133,17 @@ impl TestRun {
         if !self.cargo_test_first {
             self.install();
         }
+        std::thread::scope(|scope| {
+            // The build, `cargo test` and the installation leave a processor idle for minutes.
+            let clippy = scope.spawn(|| {
+                lower_priority();
+                self.step(CLIPPY, clippy);
+            });
+            self.build_and_test(clippy);
+        });
+    }
+
+    fn build_and_test(&self, clippy: ScopedJoinHandle<'_, ()>) {
         let is_built = self.build();
         if is_built {
             self.step_with_parts(CARGO_TEST, cargo_test::run);
@@ -143,7 +155,6 @@ impl TestRun {
         self.step(UNUSED_TESTS, || unused::check(&nextest.tests));
         let docker = self.provide_docker();
         let run_tier = |name, tier, profile| self.run_tier(name, tier, profile, &nextest, &docker);
-        run_tier("tests that need idle processors", Tier::Idle, "idle");
         // Three lanes, because most tests by the wall clock leave the processors idle.
         std::thread::scope(|scope| {
             scope.spawn(|| {
@@ -153,6 +164,8 @@ impl TestRun {
             scope.spawn(|| self.lints());
             run_tier("slow tests", Tier::Slow, "slow");
         });
+        join(clippy);
+        run_tier("tests that need idle processors", Tier::Idle, "idle");
     }
 
     fn install(&self) {
@@ -222,8 +235,7 @@ impl TestRun {
     }
 
     fn lints(&self) {
-        // This thread and its children take only the processor time that the tests leave.
-        let _ = rustix::process::nice(19);
+        lower_priority();
         for (name, lint) in LINTS {
             self.step(name, || lint(&self.settings));
         }
@@ -244,13 +256,19 @@ impl TestRun {
     }
 }
 
+/// From now on, this thread and its children take only the processor time that the tests leave.
+fn lower_priority() {
+    let _ = rustix::process::nice(19);
+}
+
 fn rustfmt() -> Result<(), String> {
     optional_cargo(&["fmt", "--all", "--", "--check"])
 }
 
 fn clippy() -> Result<(), String> {
     let everything = ["clippy", "--workspace", "--all-targets", fuzz::FEATURE, "--keep-going", "--quiet"];
-    optional_cargo(&[&everything[..], &["--", "-D", "warnings"]].concat())
+    // In a folder of its own, it does not make the tests wait for cargo's lock.
+    optional_cargo(&[&everything[..], &["--target-dir=target/clippy", "--", "-D", "warnings"]].concat())
 }
 
 /// Runs a subcommand of cargo that a minimal toolchain lacks.
