@@ -6,6 +6,7 @@ Only those may answer `None` where a history repeats the argument in place of an
 from __future__ import annotations
 
 import dis
+import functools
 import inspect
 from types import FunctionType
 
@@ -15,6 +16,15 @@ def by_method(model_class: type) -> dict[str, bool]:
     methods = inspect.getmembers(model_class, inspect.isfunction)
     verdicts = {name: _returns_value(inspect.unwrap(method)) for name, method in methods if not name.startswith("_")}
     return {name: verdict for name, verdict in verdicts.items() if verdict is not None}
+
+
+@functools.cache
+def only_answers(method: object) -> bool:
+    """Whether the method takes no argument, and may return a value."""
+    if not isinstance(method, FunctionType):
+        return False
+    parameters = list(inspect.signature(method, follow_wrapped=False).parameters)
+    return parameters == ["self"] and _returns_value(method) is not False
 
 
 def _returns_value(function: FunctionType) -> bool | None:

@@ -8,7 +8,7 @@ import inspect
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from . import _arguments, _matching, _typed, _validation, _values
+from . import _arguments, _matching, _returns, _typed, _validation, _values
 from ._choices import Branch, Impossible, Placeholder
 from ._declarations import Refused
 from ._states import StateTable
@@ -72,10 +72,11 @@ class Step:
 
     def run(self, branch: Branch) -> None:
         model = self.states.copy(self.request["state"])
-        arguments = _arguments.restore(self.request)
+        method = _validation.find_method(type(model), self.request["f"].replace("-", "_"))
+        arguments = None if self.has_result_as_argument(method) else _arguments.restore(self.request)
         shown: list[int] = []
         try:
-            result = _call(model, self.request["f"], arguments)
+            result = _call(model, method, arguments)
             answer = {"value": _values.plain(result, lambda value: _show(value, shown))}
         except Refused:
             answer = {"refused": True}
@@ -89,6 +90,11 @@ class Step:
         if shown and "value" in self.answer:
             for values in _matching.bindings(answer["value"], self.actual["value"], shown):
                 self.explore({**branch.values, **values})
+
+    def has_result_as_argument(self, method: Callable[..., Any]) -> bool:
+        """A history with one `value` for each operation has a read's result in its invocation too."""
+        value = self.request["value"]
+        return _returns.only_answers(method) and bool(self.answer.get("value", value) == value)
 
 
 def _actual_answer(answer: dict[str, Any]) -> dict[str, Any]:
@@ -106,9 +112,8 @@ def _show(value: object, shown: list[int]) -> Any:
     return text
 
 
-def _call(model: object, name: str, value: Any) -> Any:
+def _call(model: object, method: Callable[..., Any], value: Any) -> Any:
     """Other tools' histories have no named arguments: theirs are one value, or a list."""
-    method = _validation.find_method(type(model), name.replace("-", "_"))
     parameters = _parameters(method)
     if isinstance(value, dict) and (len(parameters) != 1 or value.keys() <= set(parameters)):
         return method(model, **value)
