@@ -2,7 +2,7 @@
 //! alternating order, and reports which differences in speed are significant. A plan can also be
 //! compared with stored runs (`--baseline`).
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use experiments::compare::{BaselineRuns, require_comparable, require_runnable, run_rounds};
@@ -85,6 +85,11 @@ pub fn command(plans: &[String], options: &CompareOptions) -> CliResult {
     Ok(exit)
 }
 
+/// Whether this is a run's folder or a JSON file, which no plan is.
+fn names_results(name: &str) -> bool {
+    name.ends_with(".json") || Path::new(name).join("results.json").exists()
+}
+
 /// The validated command line.
 struct CompareRequest<'a> {
     plans: &'a [String],
@@ -95,6 +100,12 @@ struct CompareRequest<'a> {
 
 impl<'a> CompareRequest<'a> {
     fn read(plans: &'a [String], options: &'a CompareOptions) -> Result<Self, String> {
+        if let Some(results) = plans.iter().find(|name| names_results(name)) {
+            return Err(format!(
+                "`{results}` has the results of a run, but `compare` runs plans; keep runs with \
+                 `assize run PLAN --times 6 --runs before`, and then use `assize compare PLAN --baseline before`"
+            ));
+        }
         let over = options.over.as_deref().map(Over::parse).transpose()?;
         let help = "values of a setting (`--over system.nodes=1,3,5`)";
         match &over {

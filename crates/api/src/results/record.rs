@@ -252,10 +252,7 @@ impl ApiRecord {
         lines.extend(shortened(&failing.collect(), 5).map(|failures| format!("failed even alone: {failures}")));
         if !self.call_faults.is_empty() {
             let faults: usize = self.call_faults.values().map(BTreeSet::len).sum();
-            lines.push(format!(
-                "faults at calls: {faults} different ones, in {} of the operations",
-                self.call_faults.len()
-            ));
+            lines.push(format!("different faults at calls: {faults}, in {} of the operations", self.call_faults.len()));
         }
         let masked = shortened(&self.masks, 8).map(|masks| format!(", and {masks}")).unwrap_or_default();
         let always = if self.has_recording { "new ids, times, versions" } else { "ids, times, versions, links" };

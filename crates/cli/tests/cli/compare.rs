@@ -103,6 +103,7 @@ fn mistakes_are_reported_before_anything_runs() {
     for (arguments, code, told) in [
         (&["raft-kv.toml"][..], 64, "one plan alone cannot be compared"),
         (&["raft-kv.toml", "etcd.toml", "--over", "system.nodes=1,3"], 64, "name only one"),
+        (&["old.json", "new.json"], 64, "--baseline before"),
         (&["raft-kv.toml", "--over", "system.nodes=3"], 64, "one value"),
         (&["raft-kv.toml", "etcd.toml", "--fail-if", "p98 > 1%"], 64, "there is no metric `p98`"),
         (&["raft-kv.toml", "--baseline", "nowhere"], 66, "assize run raft-kv.toml --times 10 --runs nowhere"),

@@ -264,11 +264,11 @@ impl ExploreSummary {
         let is_shown = |count: usize| count > 0 || !self.api.is_tested;
         let mut lines = Vec::new();
         if is_shown(self.coverage.faults) {
-            let minutes = self.costs.run_seconds / 60.0;
-            lines.push(format!(
-                "{} with an effect, in {minutes:.1} minutes of runs",
-                counted(self.coverage.faults, "fault")
-            ));
+            let time = match self.costs.run_seconds {
+                seconds @ ..60.0 => format!("{seconds:.1} seconds"),
+                seconds => format!("{:.1} minutes", seconds / 60.0),
+            };
+            lines.push(format!("{} with an effect, in {time} of runs", counted(self.coverage.faults, "fault")));
         }
         let kinds = self.coverage.faults_by_kind.iter().filter(|(_, count)| is_shown(**count));
         lines.extend(listed("by kind", kinds.map(|(kind, count)| format!("{kind} {count}"))));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use base::text::listed;
 use serde_json::Value;
 
 use super::row_lines::{short, short_cell};
@@ -57,8 +58,13 @@ impl WrongRows<'_> {
         };
         let mut duplicates = Vec::from_iter(cells.filter(is_duplicate));
         duplicates.retain(|(column, _)| self.checked_columns.is_empty() || self.checked_columns.contains(column));
-        let (column, value) = duplicates.first()?;
-        Some(format!("two rows of `{}` have the `{column}` {}", self.view.subject, short(&plain_text(value))))
+        let &(column, value) = duplicates.first()?;
+        let twins = Vec::from_iter(self.rows(&self.evidence.trial).iter().filter(|row| row[column] == *value));
+        let is_shared = |other: &&String| !twins[0][*other].is_null() && twins[0][*other] == twins[1][*other];
+        let further = self.checked_columns.iter().filter(|other| *other != column).filter(is_shared);
+        let cell = |column: &String| format!("the `{column}` {}", short(&plain_text(&twins[0][column])));
+        let cells = listed([column].into_iter().chain(further).map(cell));
+        Some(format!("two rows of `{}` have {cells}", self.view.subject))
     }
 
     fn wrong_count(&self, kind: &str) -> Option<String> {
@@ -111,6 +117,10 @@ mod tests {
     use crate::engine::judging::model::SerialModel;
 
     fn clause(view: &str, at_once: Value, in_turn: Value) -> Option<String> {
+        clause_after_check(&[], view, at_once, in_turn)
+    }
+
+    fn clause_after_check(checked_columns: &[String], view: &str, at_once: Value, in_turn: Value) -> Option<String> {
         let execution = |order: &[usize], rows: Value| {
             let state = json!({"is_of_rows": true, "readings": [{"view": view, "found": rows}]});
             serde_json::from_value(json!({"order": order, "responses": [{}, {}], "state": state})).unwrap()
@@ -122,8 +132,7 @@ mod tests {
             effect: None,
             shown_tables: BTreeSet::new(),
         };
-        WrongRows { evidence: &evidence, view: &view.into(), checked_columns: &[], sent: &["site".into()].into() }
-            .clause()
+        WrongRows { evidence: &evidence, view: &view.into(), checked_columns, sent: &["site".into()].into() }.clause()
     }
 
     #[test]
@@ -149,5 +158,13 @@ mod tests {
         ] {
             assert_eq!(found.unwrap(), expected);
         }
+    }
+
+    #[test]
+    fn a_duplicate_has_all_checked_columns_that_its_rows_share() {
+        let booking = |user: u32| json!({"hall": "site", "seat": 7, "user": user, "price": 20});
+        let checked = ["hall", "seat", "user"].map(String::from);
+        let found = clause_after_check(&checked, "new bookings", json!([booking(1), booking(2)]), json!([booking(1)]));
+        assert_eq!(found.unwrap(), "two rows of `bookings` have the `hall` site and the `seat` 7");
     }
 }
