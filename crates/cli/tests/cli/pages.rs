@@ -190,13 +190,16 @@ fn the_page_of_a_node_that_does_not_start_has_the_end_of_its_log() {
     assert!(!browser.text().contains("the end of its log:"), "{}", browser.text());
 }
 
-/// Writes some thousand lines a second, and two rare ones.
+/// Writes some thousand lines a second. Only its first start has two rare ones, because after the second
+/// they could come while it is being stopped, when the timeline has ended.
 const CHATTY_SERVICE: &str = r#"
 busybox httpd -p 8000 -h /
+[ -e /started ] && start=second || start=first
+: >/started
 while :; do
     round=$((round + 1))
     for line in $(busybox seq 200); do echo "round $round: served request $line"; done
-    case $round in 30 | 45) echo "the quota is nearly used" ;; esac
+    case $start$round in first30 | first45) echo "the quota is nearly used" ;; esac
     busybox usleep 40000
 done
 "#;
