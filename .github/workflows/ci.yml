@@ -45,6 +45,7 @@ jobs:
         if: steps.cache.outputs.cache-hit == 'true'
         run: docker exec --interactive debian tar --extract --directory / <"$RUNNER_TEMP/build.tar"
       - run: docker exec debian .ci/run
+      - run: docker exec --env CARGO_INCREMENTAL=0 debian cargo xtask accept long-tests
       - name: Keep the build of the dependencies
         if: steps.cache.outputs.cache-hit != 'true'
         run: |

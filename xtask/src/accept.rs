@@ -14,6 +14,7 @@ use std::time::Instant;
 
 use serde_json::Value;
 
+use crate::docker::Docker;
 use crate::test::nextest::Nextest;
 use crate::test::tiers::{Test, Tier};
 use crate::{error_at, output, read_json, root, step};
@@ -55,10 +56,13 @@ const STEPS: &[Step] = &[
         run: outside,
     },
     Step {
-        name: "more-searches",
-        promise: "the tests with a search that CI has no time for pass",
+        name: "long-tests",
+        promise: "the tests that `.ci/run` has no time for pass",
         runs: 1,
-        run: |acceptance| run_tests(acceptance, "slow", &|test| has_tier(test, "more-searches"), &[]),
+        run: |acceptance| {
+            let docker = Docker::provide()?;
+            run_tests(acceptance, "slow", &|test| has_tier(test, "long-tests"), &docker.environment)
+        },
     },
     Step {
         name: "docker",
@@ -232,7 +236,7 @@ const STEPS: &[Step] = &[
 ];
 
 /// The steps that need no release build.
-const WITHOUT_BINARY: [&str; 7] = ["api", "arm64", "checkers", "docker", "fixes", "more-searches", "outside"];
+const WITHOUT_BINARY: [&str; 7] = ["api", "arm64", "checkers", "docker", "fixes", "long-tests", "outside"];
 
 /// Names a binary to use instead of a release build of this checkout.
 pub const BINARY_VARIABLE: &str = "ASSIZE_BINARY";

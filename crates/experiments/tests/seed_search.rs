@@ -61,7 +61,7 @@ fn seed_search_in(
 
 /// `RUNS=20000` does more.
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn correct_specimens_raise_no_alarm() {
     let runs = std::env::var("RUNS").ok().and_then(|text| text.parse().ok()).unwrap_or(150);
     for info in PROTOCOLS {

@@ -1,4 +1,4 @@
-//! `cargo xtask accept docker`: CI's tests with Docker, on a newer engine than CI has.
+//! `cargo xtask accept docker`: the tests with Docker, on a newer engine than CI has.
 
 use super::{Acceptance, has_tier, run_tests};
 use crate::docker::Docker;
@@ -15,7 +15,7 @@ pub(super) fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     let is_chosen = |test: &Test| {
         let is_in_module =
             test.program == "assize::cli" && test.name.split("::").next().is_some_and(|it| modules.contains(&it));
-        (is_in_module && test.tier.is_later()) || has_tier(test, "docker")
+        (is_in_module && (test.tier.is_later() || has_tier(test, "long-tests"))) || has_tier(test, "docker")
     };
     run_tests(acceptance, "slow", &is_chosen, &docker.environment)?;
     if acceptance.parts.is_empty() {

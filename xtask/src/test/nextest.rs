@@ -72,11 +72,6 @@ impl Nextest {
         let mut nextest = command(&self.program);
         nextest.args(["nextest", "run", "--profile", profile, "--run-ignored=all"]);
         nextest.args(["--binaries-metadata", PROGRAMS, "--cargo-metadata", PACKAGES]);
-        if profile == "slow" {
-            // These tests wait for a quarter of their time.
-            let processors = std::thread::available_parallelism().map_or(1, usize::from);
-            nextest.arg(format!("--test-threads={}", processors * 3 / 2));
-        }
         // Two of them print at once.
         nextest.env("NEXTEST_HIDE_PROGRESS_BAR", "1").env("ASSIZE_SKIPPED", skips::file()).stdin(Stdio::null());
         nextest

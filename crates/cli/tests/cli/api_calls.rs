@@ -88,7 +88,7 @@ fn one_of_a_pair_waits_at_its_write_and_is_let_go() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_search_finds_a_rename_that_stays_half_done() {
     testkit::require!(virtual time);
     let bench = project();

@@ -249,7 +249,7 @@ fn minimizing_ends_on_time_even_during_a_run() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn the_script_of_a_finding_tells_a_bug_from_a_test_that_was_not_possible() {
     testkit::require!(&["python3"]);
     let api = CardsApi::start();

@@ -90,7 +90,7 @@ fn has_learnt(bench: &Bench) -> bool {
 }
 
 #[test]
-#[ignore = "a search: cargo xtask accept more-searches"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_saved_race_is_one_file_and_a_search_from_it_begins_with_its_pair() {
     testkit::require!(virtual time);
     let bench = project(&[ENVS, UPDATES]);
@@ -165,7 +165,7 @@ fn kills_of_application(bench: &Bench) -> u64 {
 }
 
 #[test]
-#[ignore = "a search: cargo xtask accept more-searches"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_container_is_killed_in_the_writes_that_survive_and_the_failure_can_be_committed() {
     testkit::require!(virtual time);
     let Some((bench, _image)) = compose_project("kills", &[ENVS, CARTS, SEAL], "memory=carts") else { return };
@@ -189,7 +189,7 @@ fn a_saved_kill_of_a_container_leaves_a_request_half_done() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_container_is_killed_unless_it_loses_its_objects_or_the_user_spares_it() {
     testkit::require!(virtual time);
     let Some((bench, _image)) = compose_project("spares", &[ENVS], "memory=carts") else { return };

@@ -76,7 +76,7 @@ fn upgrade(bin: &str) -> String {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn nodes_are_set_up_once_and_upgraded_in_turn() {
     testkit::require!(&["python3"]);
     let bench = with_plan(Bench::exclusive());

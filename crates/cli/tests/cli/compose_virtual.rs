@@ -327,7 +327,7 @@ fn an_upgrade_gives_a_new_container_the_old_volumes_its_configs_and_its_hooks() 
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn compose_1_builds_an_image_and_upgrades_it_or_says_beforehand_that_it_cannot() {
     let _exclusive = exclusive();
     let Some(new) = TestImage::with("compose_1_new", &["/bin/sh", "redis-server"]) else { return };

@@ -107,10 +107,21 @@ fn scenario(fields: &str) -> String {
 
 #[test]
 #[ignore = "needs curl: cargo xtask test"]
-fn no_kind_of_workload_passes_a_system_that_is_dead_hung_or_forgetful() {
+fn neither_registers_nor_scenarios_pass_a_system_that_is_dead_hung_or_forgetful() {
     testkit::require!(&["curl"]);
+    check_defects(&[REGISTERS, SCENARIOS]);
+}
+
+#[test]
+#[ignore = "long: cargo xtask accept long-tests"]
+fn no_other_kind_of_workload_passes_a_system_that_is_dead_hung_or_forgetful() {
+    testkit::require!(&["curl"]);
+    check_defects(&[SET, QUEUE, IDS, TESTS, TEMPLATE, JOB]);
+}
+
+fn check_defects(workloads: &[&str]) {
     let bench = bench();
-    for workload in [REGISTERS, SET, QUEUE, IDS, SCENARIOS, TESTS, TEMPLATE, JOB] {
+    for &workload in workloads {
         // A last job that differs from the first may just not be deterministic.
         let forgetful = if workload == JOB { 2 } else { 1 };
         for (defect, code) in [("none", 0), ("slow", 0), ("dead", 1), ("hung", 1), ("forgetful", forgetful)] {

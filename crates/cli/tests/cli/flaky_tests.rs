@@ -66,7 +66,7 @@ fn compile_go(bench: &Bench, flags: &[&str], body: &str) {
 }
 
 #[test]
-#[ignore = "a search: cargo xtask accept more-searches"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_goroutine_outruns_its_starter() {
     testkit::require!(virtual time);
     testkit::require!(&["go"], root = false);
@@ -80,7 +80,7 @@ fn a_goroutine_outruns_its_starter() {
 }
 
 #[test]
-#[ignore = "a search: cargo xtask accept more-searches"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_deadlock_between_inlined_locks_is_named_although_a_timer_hides_it_from_go() {
     testkit::require!(virtual time);
     testkit::require!(&["go"], root = false);
@@ -93,7 +93,7 @@ fn a_deadlock_between_inlined_locks_is_named_although_a_timer_hides_it_from_go()
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn the_report_of_the_race_detector_is_the_finding_and_repeats() {
     testkit::require!(virtual time);
     testkit::require!(&["go", "cc"], root = false);
@@ -126,7 +126,7 @@ fn python_is_switched_at_its_lines_also_beside_coverage() {
 }
 
 #[test]
-#[ignore = "a search: cargo xtask accept more-searches"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn python_is_switched_at_its_lines_without_coverage() {
     testkit::require!(virtual time);
     testkit::require!(&["/usr/lib/python3/dist-packages/pytest"], root = false);

@@ -117,7 +117,7 @@ fn a_saved_failure_takes_the_password_of_an_existing_account_from_the_environmen
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_saved_failure_needs_no_secret_that_its_recording_makes_or_gets() {
     testkit::require!(virtual time);
     let (bench, output) = explore_shop("refund", "--until-invalid", &[]);
@@ -151,7 +151,7 @@ fn recorded_invoices() -> Bench {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_search_passes_without_a_write_only_once_its_api_file_accepts_that() {
     testkit::require!(virtual time);
     testkit::require!(&["pg_createcluster", "/usr/lib/python3/dist-packages/psycopg2"]);
@@ -170,7 +170,7 @@ fn a_search_passes_without_a_write_only_once_its_api_file_accepts_that() {
 }
 
 #[test]
-#[ignore = "a search: cargo xtask accept more-searches"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_finding_is_confirmed_without_undo_in_spite_of_random_keys() {
     testkit::require!(virtual time);
     testkit::require!(&["pg_createcluster", "/usr/lib/python3/dist-packages/psycopg2"]);
@@ -235,7 +235,7 @@ fn limits_visits_links_workers_and_caches_show_their_bugs_on_sqlite() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn the_correct_shop_passes_at_its_limits() {
     testkit::require!(virtual time);
     let (_bench, output) = explore_shop("none", "--times=16", &[]);

@@ -34,7 +34,7 @@ fn chosen_requests_fail_in_virtual_time_and_tls_is_named() {
 }
 
 #[test]
-#[ignore = "needs curl: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn the_search_finds_an_order_that_is_paid_twice() {
     testkit::require!(PROGRAMS);
     let bench = with_example();

@@ -98,7 +98,7 @@ fn with_checkout(test: &str) -> Option<(Bench, std::fs::File)> {
 }
 
 #[test]
-#[ignore = "a search: cargo xtask accept more-searches"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_search_finds_the_error_that_the_checkout_swallows() {
     let Some((bench, _images)) = with_checkout("a_search_finds_the_error") else { return };
     let search = "assize explore checkout/plan.toml --until-invalid --minimize-for 1s";

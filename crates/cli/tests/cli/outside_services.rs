@@ -136,7 +136,7 @@ fn what_cannot_be_recorded_is_named() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_compose_project_is_recorded_searched_and_loaded() {
     const TEST: &str = "a_compose_project_is_recorded_searched_and_loaded";
     testkit::require!(virtual time);
@@ -163,7 +163,7 @@ fn a_compose_project_is_recorded_searched_and_loaded() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn https_to_a_service_of_the_project_is_opened_unless_it_is_pinned() {
     const WITH_OWN_PROVIDER: &str = "
         system.kind = 'command'

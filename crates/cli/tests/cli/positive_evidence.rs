@@ -83,7 +83,7 @@ fn requests(bench: &Bench) -> Vec<Value> {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn no_workload_passes_against_a_store_that_breaks_halfway() {
     testkit::require!(virtual time);
     let bench = bench();
@@ -104,7 +104,7 @@ fn no_workload_passes_against_a_store_that_breaks_halfway() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn no_workload_blames_a_correct_store_for_a_run_that_is_cut_short() {
     testkit::require!(virtual time);
     let bench = bench();

@@ -46,7 +46,7 @@ fn a_summary_gives_the_statements_of_its_transactions() {
 
 /// In virtual time the plan is the same, and so is every run of a seed.
 #[test]
-#[ignore = "needs PostgreSQL: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn postgres_repeats_in_virtual_time() {
     testkit::require!(NEEDS);
     let digest = || {

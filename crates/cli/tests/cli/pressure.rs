@@ -91,7 +91,7 @@ fn a_lease_expires_under_pressure_in_namespaces() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_lease_expires_under_pressure_over_ssh() {
     let test = "a_lease_expires_under_pressure_over_ssh";
     if !has_control_groups(test) || !testkit::available(test, &["ssh", "/usr/sbin/sshd", "ip"], true) {

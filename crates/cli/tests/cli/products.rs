@@ -38,7 +38,7 @@ fn every_file_of_a_product_is_built_in_and_every_plan_parses() {
 }
 
 #[test]
-#[ignore = "needs redis-server: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn redis_sentinel_loses_writes_only_without_wait() {
     testkit::require!(&["redis-server"]);
     let bench = Bench::new();
@@ -78,7 +78,7 @@ fn postgres_loses_writes_only_without_synchronous_commit() {
 }
 
 #[test]
-#[ignore = "needs java: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_copy_of_zookeeper_has_stale_reads_only_without_sync() {
     testkit::require!(&[
         "java",

@@ -41,7 +41,7 @@ fn a_saved_crash_at_a_call_that_now_fails_is_undecided() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_saved_failure_names_the_program_that_has_changed() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);
@@ -70,7 +70,7 @@ fn search_with_fix(fix: &str, code: i32) {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_search_around_a_saved_failure_rejects_a_fix_that_only_moves_the_bug_and_passes_the_right_one() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);
@@ -79,7 +79,7 @@ fn a_search_around_a_saved_failure_rejects_a_fix_that_only_moves_the_bug_and_pas
 }
 
 #[test]
-#[ignore = "a search: cargo xtask accept more-searches"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_search_around_a_saved_failure_rejects_other_wrong_fixes() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);
