@@ -183,3 +183,11 @@ fn a_forgotten_kind_is_one_error_that_names_it() {
         assert_eq!(errors.matches("error:").count(), 1, "{errors}");
     }
 }
+
+#[test]
+fn a_rate_in_a_closed_loop_leads_to_the_profiles_that_have_one() {
+    let bench = Bench::new();
+    bench.write("plan.toml", "system.kind = 'raft-kv'\nload = { profile = 'closed', processes = 2 }");
+    let help = "it works only with another `profile`: `constant`, `poisson`";
+    bench.assize(&["run", "plan.toml", "--set=load.rate=5/s"]).refuses(65, &[help]);
+}

@@ -1,5 +1,6 @@
 //! Recognizes a section that has the settings of one kind, and does not name it. It was read as the
-//! default kind, so its errors and those of other sections would mislead.
+//! default kind, so its errors and those of other sections would mislead. A single setting of another
+//! kind gets that kind as its help.
 
 use plan::reference::Section;
 use plan::{Diagnostic, Diagnostics, Document};
@@ -13,7 +14,26 @@ const SELECTORS: [(&str, &str); 3] = [("workload", "kind"), ("client", "kind"), 
 pub(super) fn explain(registry: &Registry, document: &Document, errors: Diagnostics) -> Diagnostics {
     let find = |&(path, selector): &(&str, &str)| forgotten(registry, document, path, selector, &errors);
     let list = Vec::from_iter(SELECTORS.iter().filter_map(find));
-    if list.is_empty() { errors } else { Diagnostics { list } }
+    if !list.is_empty() {
+        return Diagnostics { list };
+    }
+    let with_kinds = |error: Diagnostic| match other_kinds_help(registry, document, &error) {
+        Some(help) => Diagnostic { help, ..error },
+        None => error,
+    };
+    Diagnostics { list: errors.list.into_iter().map(with_kinds).collect() }
+}
+
+/// A closed loop has no `rate`. That `[objectives]` has one is no help.
+fn other_kinds_help(registry: &Registry, document: &Document, error: &Diagnostic) -> Option<String> {
+    if !error.help.starts_with("it belongs to") {
+        return None;
+    }
+    SELECTORS.iter().find_map(|&(path, selector)| {
+        let key = document.root().table(path)?.keys().into_iter().find(|key| is_about_unknown_key(error, path, key))?;
+        let kinds = Vec::from_iter(fitting_kinds(registry, path, &[key]).iter().map(|kind| format!("`{kind}`")));
+        (!kinds.is_empty()).then(|| format!("it works only with another `{selector}`: {}", kinds.join(", ")))
+    })
 }
 
 fn forgotten(
@@ -44,8 +64,11 @@ fn forgotten(
 }
 
 fn unknown_key_error<'e>(errors: &'e Diagnostics, path: &str, key: &str) -> Option<&'e Diagnostic> {
-    let messages = ["setting", "section"].map(|what| format!("unknown {what} `{key}` in `[{path}]`"));
-    errors.list.iter().find(|error| messages.contains(&error.message))
+    errors.list.iter().find(|error| is_about_unknown_key(error, path, key))
+}
+
+fn is_about_unknown_key(error: &Diagnostic, path: &str, key: &str) -> bool {
+    ["setting", "section"].iter().any(|what| error.message == format!("unknown {what} `{key}` in `[{path}]`"))
 }
 
 /// The kinds that take all of these keys.
