@@ -29,6 +29,9 @@ use times::Times;
 /// build everything again, and without `ASSIZE_SKIP_NOTHING` it could skip what has failed.
 const VARIABLES: [&str; 2] = ["CARGO_INCREMENTAL", "ASSIZE_SKIP_NOTHING"];
 
+/// With huge pages for its allocator, the compiler takes about 6 % less time. The tests must not inherit this.
+const COMPILER_ENVIRONMENT: [(&str, &str); 1] = [("MALLOC_CONF", "thp:always,metadata_thp:always")];
+
 const RUSTFMT: &str = "rustfmt";
 const INSTALL: &str = "installing";
 const DOCKER: &str = "starting Docker";
@@ -192,7 +195,7 @@ impl TestRun {
             return false;
         }
         self.checklist.add_step(BUILD);
-        self.step(BUILD, || step("cargo", &["test", "--no-run"], &[]));
+        self.step(BUILD, || step("cargo", &["test", "--no-run"], &COMPILER_ENVIRONMENT));
         !self.checklist.has_step(BUILD)
     }
 
@@ -275,7 +278,7 @@ fn clippy() -> Result<(), String> {
 fn optional_cargo(arguments: &[&str]) -> Result<(), String> {
     let subcommand = arguments[0];
     match output("cargo", &[subcommand, "--version"], &root()) {
-        Ok(_) => step("cargo", arguments, &[]),
+        Ok(_) => step("cargo", arguments, &COMPILER_ENVIRONMENT),
         Err(_) => skips::add(&format!("cargo {subcommand}"), "it is not installed"),
     }
 }
