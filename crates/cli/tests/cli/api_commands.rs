@@ -229,7 +229,7 @@ fn an_interrupt_keeps_what_is_learnt_and_a_resumed_search_learns_the_rest() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn minimizing_ends_on_time_even_during_a_run() {
     let api = CardsApi::start();
     let mut search = api.start_search(&["--minimize-for", "3s", "--set", "api.settle=5s"]);

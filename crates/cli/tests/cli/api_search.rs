@@ -109,7 +109,7 @@ fn a_saved_race_is_one_file_and_a_search_from_it_begins_with_its_pair() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_saved_race_of_a_running_server_needs_no_other_file_either() {
     let bench = Bench::new();
     let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();

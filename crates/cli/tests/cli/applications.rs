@@ -106,7 +106,7 @@ fn the_checkout_service_charges_twice_if_a_reply_is_lost() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn in_containers_the_application_is_spared_and_restarted_by_its_policy() {
     if !testkit::available("in_containers", &["nft", "/usr/bin/python3"], false) {
         return;

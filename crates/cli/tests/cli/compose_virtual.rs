@@ -210,7 +210,7 @@ services:
 "#;
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn optional_dependencies_may_fail_as_under_docker() {
     let _exclusive = exclusive();
     let Some((bench, _image)) = project("optional_dependencies", OPTIONAL, IDLE_PEER) else { return };
@@ -310,7 +310,7 @@ secrets: { word: { environment: WORD } }
 "#;
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn an_upgrade_gives_a_new_container_the_old_volumes_its_configs_and_its_hooks() {
     let _exclusive = exclusive();
     let Some(new) = TestImage::with("upgrade_new", &["/bin/sh", "redis-server"]) else { return };

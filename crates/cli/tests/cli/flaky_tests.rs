@@ -118,7 +118,7 @@ fn find_the_race_in_python(options: &[&str]) {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn python_is_switched_at_its_lines_also_beside_coverage() {
     testkit::require!(virtual time);
     testkit::require!(&["/usr/lib/python3/dist-packages/pytest_cov"], root = false);

@@ -241,13 +241,13 @@ fn in_virtual_time() {
 }
 
 #[test]
-#[ignore = "needs redis-server: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn in_containers() {
     check_sample("compose");
 }
 
 #[test]
-#[ignore = "needs redis-server: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn on_remote_hosts() {
     check_sample("ssh");
 }

@@ -107,7 +107,7 @@ const LOGGING_JOB: &str = "name = 'job'\ntestbed = 'virtual'\ncheck.log_patterns
     phases = { warmup = '0s', load = '1s' }\nrecovery.timeout = '1s'\n";
 
 #[test]
-#[ignore = "needs chromium: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn failed_searches_and_cases_are_open_failures_wherever_the_runs_are() {
     require!(&["chromium"]);
     require!(virtual time);
@@ -205,7 +205,7 @@ done
 "#;
 
 #[test]
-#[ignore = "needs Docker: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_busy_container_has_its_last_and_its_rare_lines_on_the_timeline() {
     require!(&["chromium"]);
     let Some(image) = TestImage::with("a_busy_container", &["sh", "busybox"]) else { return };
@@ -243,7 +243,7 @@ fn a_busy_container_has_its_last_and_its_rare_lines_on_the_timeline() {
 }
 
 #[test]
-#[ignore = "needs chromium: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn no_table_is_cut_off_on_a_phone() {
     require!(&["chromium"]);
     require!(virtual time);

@@ -124,7 +124,7 @@ fn raft_kv_that_loses_an_element_is_invalid() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn raft_kv_whose_members_change_is_valid() {
     let admin = "admin.at=[{ at = '300ms', do = 'members n1 n2 n3 n4 n5' }, { at = '3500ms', do = 'transfer n4' }, \
         { at = '4s', do = 'members n1 n4 n5' }, { at = '5s', do = 'members n2 n3 n4 n5' }]";
@@ -346,7 +346,7 @@ fn etcd_on_loopback_leaves_network_faults_out() {
 /// This version of etcd has a bug that a pause may reveal: an `invalid` here is a find, and must be
 /// argued.
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn etcd_survives_a_pause_or_is_caught() {
     testkit::require!(&["etcd"]);
     let pause = faults(&["{ at = '500ms', lasts = '1500ms', kind = 'pause', target = 'leader' }"]);
@@ -382,7 +382,7 @@ fn etcd_can_be_measured() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn etcd_can_be_measured_over_grpc() {
     testkit::require!(&["etcd"]);
     measured("bench/etcd-grpc");

@@ -68,7 +68,7 @@ fn replicas_of_a_redis_cluster_answer_reads_and_masters_get_the_credit_for_write
 }
 
 #[test]
-#[ignore = "needs PostgreSQL: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn postgres_loses_writes_only_without_synchronous_commit() {
     testkit::require!(&["pg_createcluster"]);
     let bench = Bench::new();

@@ -31,7 +31,7 @@ fn a_node_starts_again_in_virtual_time_until_it_keeps_exiting() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_node_starts_again_in_real_time_until_it_keeps_exiting() {
     starts_again_until_it_keeps_exiting("testbed=loopback");
 }

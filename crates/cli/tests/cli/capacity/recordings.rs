@@ -78,7 +78,7 @@ fn stock_that_runs_out_is_no_capacity() {
 const HOPELESS: &[&str] = &["--from=2/s", "--to=2/s", "--set=objectives.p95=1ms"];
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn only_an_unedited_plan_is_replaced() {
     testkit::require!(&["/usr/bin/python3"], root = true);
     let bench = Bench::new();
