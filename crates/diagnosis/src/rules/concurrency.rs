@@ -77,9 +77,11 @@ pub(super) fn workers(suspect: &Suspect<'_>) -> Option<Bottleneck> {
     if !suspect.leaves_requests_unread() || node.unread < MIN_UNREAD_SECONDS * rate {
         return None;
     }
+    let estimate = Demand::of(suspect).at_once();
     let (at_once, about) = match node.in_service {
-        Some(seen) => (seen, ""),
-        None => (Demand::of(suspect).at_once(), "about "),
+        // A short load may have only two samples, and one may be wrong. The estimate decides between them.
+        Some((lower, upper)) => (estimate.round().max(lower).min(upper), ""),
+        None => (estimate, "about "),
     };
     let limit = format!(
         "Requests wait for a worker of {}, which serves {about}{} at once.",

@@ -132,7 +132,9 @@ impl<'a> Suspect<'a> {
     /// Those of them that it has read.
     pub fn in_service(&self) -> f64 {
         match self.node() {
-            Some(node) if self.leaves_requests_unread() => node.in_service.unwrap_or(self.in_flight() - node.unread),
+            Some(node) if self.leaves_requests_unread() => {
+                node.in_service.map_or(self.in_flight() - node.unread, |(lower, _)| lower)
+            }
             _ => self.in_flight(),
         }
     }

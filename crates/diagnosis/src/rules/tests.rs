@@ -63,7 +63,7 @@ fn keep_up(load: &mut LoadSummary) {
 
 fn serve_at_once(load: &mut LoadSummary, requests: f64) {
     load.nodes[APP].unread = 50.0 - requests;
-    load.nodes[APP].in_service = Some(requests);
+    load.nodes[APP].in_service = Some((requests, requests));
 }
 
 fn hold_two_connections(load: &mut LoadSummary) {
@@ -483,4 +483,15 @@ fn an_event_loop_that_reads_in_batches_lacks_no_workers() {
     load.links = vec![link(CLIENTS, "app", CallProtocol::Redis, call("GET ?", 9000.0, 0.001, 15.0))];
     load.nodes[APP].unread = 14.0;
     assert_eq!(super::bottleneck(&load, Symptom::LimitedRate), None);
+}
+
+#[test]
+fn the_throughput_decides_between_two_counts_of_workers() {
+    let mut load = overloaded();
+    serve_at_once(&mut load, 2.0);
+    for (samples, expected) in [((1.0, 2.0), 2), ((2.0, 3.0), 2), ((4.0, 4.0), 4)] {
+        load.nodes[APP].in_service = Some(samples);
+        let limit = super::bottleneck(&load, SLOW).unwrap().limit;
+        assert!(limit.contains(&format!("serves {expected} requests at once")), "{samples:?}: {limit}");
+    }
 }

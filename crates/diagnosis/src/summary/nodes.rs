@@ -37,8 +37,8 @@ pub(crate) struct NodeSummary {
     pub blocked_share: f64,
     pub busy_share: f64,
     pub unread: f64,
-    /// The median number of requests in service while others lay unread.
-    pub in_service: Option<f64>,
+    /// The lower and the upper median of the number of requests in service while others lay unread.
+    pub in_service: Option<(f64, f64)>,
 }
 
 impl NodeSummary {
@@ -69,7 +69,8 @@ impl NodeSummary {
             blocked_share: per_sample(activity.samples_blocked),
             busy_share: per_sample(activity.samples_busy),
             unread: ratio(activity.unread, activity.socket_samples.into()),
-            in_service: weighted_median(&activity.in_service),
+            in_service: weighted_median(activity.in_service.iter())
+                .zip(weighted_median(activity.in_service.iter().rev())),
         }
     }
 
@@ -79,9 +80,10 @@ impl NodeSummary {
     }
 }
 
-fn weighted_median(counts: &BTreeMap<u32, f64>) -> Option<f64> {
-    let mut below = counts.values().sum::<f64>() / 2.0;
-    counts.iter().find_map(|(value, count)| {
+/// Of two values in the middle, it is the one that comes first.
+fn weighted_median<'a>(mut counts: impl Iterator<Item = (&'a u32, &'a f64)> + Clone) -> Option<f64> {
+    let mut below = counts.clone().map(|(_, count)| count).sum::<f64>() / 2.0;
+    counts.find_map(|(value, count)| {
         below -= count;
         (below <= 0.0).then_some(f64::from(*value))
     })
