@@ -60,7 +60,7 @@ pub(super) fn read_objects(command: &mut Command) -> Result<Vec<Value>, String> 
     if !output.status.success() {
         let printed = String::from_utf8_lossy(&output.stderr);
         let last_line = printed.lines().rfind(|line| !line.trim().is_empty()).unwrap_or_default();
-        return Err(plan::secret::redact(last_line.trim_start_matches("error: ")));
+        return Err(plan::secret::redact(&without_quoted_object(last_line.trim_start_matches("error: "))));
     }
     let mut objects = Vec::new();
     for value in serde_json::Deserializer::from_slice(&output.stdout).into_iter::<Value>() {
@@ -72,4 +72,12 @@ pub(super) fn read_objects(command: &mut Command) -> Result<Vec<Value>, String> 
         }
     }
     Ok(objects)
+}
+
+/// An error may quote a manifest that could not be read, whose secrets are therefore not registered.
+fn without_quoted_object(error: &str) -> String {
+    match ["{", "map["].into_iter().filter_map(|start| error.find(start)).min() {
+        Some(start) => format!("{}...", &error[..start]),
+        None => error.into(),
+    }
 }
