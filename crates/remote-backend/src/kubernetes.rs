@@ -6,7 +6,8 @@
 //! | job | modules |
 //! | --- | --- |
 //! | talk to the cluster | `api`, `permissions` |
-//! | create and remove objects | `objects`, `egress`, `undo` |
+//! | create and remove objects | `objects`, `undo` |
+//! | close the pods' network | `egress`, `gate` |
 //! | follow the pods | `tracker`, `logs`, `startup`, `exits` |
 //! | run copies of assize in pods | `helper_pod`, `protocol`, `streams`, and [`worker`], which is that copy |
 //! | reach the nodes | `clients`, `addresses` |
@@ -24,6 +25,7 @@ use self::agents::MachineAgents;
 use self::api::ApiClient;
 use self::changes::ChangeTools;
 use self::clients::ClientPods;
+use self::egress::EgressBlock;
 use self::nodes::KubernetesNodes;
 use self::objects::RunNamespaces;
 use self::settings::KubernetesSettings;
@@ -38,6 +40,7 @@ mod clients;
 mod egress;
 mod exits;
 mod faults;
+mod gate;
 mod handover;
 mod helper_pod;
 mod limits;
@@ -125,11 +128,12 @@ impl ClusterRun<'_> {
         let namespaces = RunNamespaces::new(system);
         let version = support::check_cluster(api).map_err(refusal)?;
         let manifests = match &system.source {
-            Some(PodSource::Manifests(manifests)) => manifests.relocate(&namespaces.own, system.limits),
+            Some(PodSource::Manifests(manifests)) => manifests.relocate(&namespaces.own, &system.limits),
             _ => Default::default(),
         };
-        let objects = objects::place(api, system, &namespaces, manifests.objects).map_err(refusal)?;
+        let mut objects = objects::place(api, system, &namespaces, manifests.objects).map_err(refusal)?;
         permissions::check(api, &permissions::needed(system, plan, &namespaces, &objects)).map_err(refusal)?;
+        objects::add_storage_classes(api, &namespaces, &mut objects).map_err(refusal)?;
         let blocks_egress = system.limits.is_offline && !namespaces.is_attached();
         namespaces.create(api, &self.undo, manifests.namespace_labels).map_err(refusal)?;
         if settings.has_agent || blocks_egress {
@@ -148,12 +152,14 @@ impl ClusterRun<'_> {
 
         journal.emit(Event::Note { text: "starting the clients' pod, and copying assize there".into() })?;
         let clients = Arc::new(ClientPods::start(&helpers, &namespaces.own, client_count).map_err(refusal)?);
+        let mut block = None;
         if blocks_egress {
             journal.emit(Event::Note { text: "checking that the cluster enforces network policies".into() })?;
-            egress::block(api, &helpers, &namespaces, clients.first()).map_err(refusal)?;
+            block = Some(egress::block(api, &helpers, &namespaces, clients.first()).map_err(refusal)?);
         }
         let tracker = PodTracker::start(api, system, &namespaces).map_err(refusal)?;
-        objects::create(api, &self.undo, &namespaces, &objects).map_err(refusal)?;
+        let gate = block.as_ref().map(|block| &block.gate);
+        objects::create(api, &self.undo, &namespaces, &objects, gate).map_err(refusal)?;
         let started = startup::wait_for_pods(&tracker, system, plan.system.info().start_timeout, self.stop, journal);
         if let Err(error) = started {
             tracker.save_logs(journal.folder().path());
@@ -167,23 +173,25 @@ impl ClusterRun<'_> {
         let tools = ChangeTools { api: api.clone(), undo, tracker, namespaces, limit, cancel: cancel.clone() };
         plan.load.agents = clients.agent_settings();
         let nodes = KubernetesNodes::prepare(system, tools, (clients, agents), plan, self.tag.clone(), journal);
-        self.run_nodes(&nodes.map_err(refusal)?, &cancel, plan, journal)
+        self.run_nodes(&nodes.map_err(refusal)?, block.as_ref(), &cancel, plan, journal)
     }
 
     /// Runs the phases, while a thread follows the pods. `cancel` ends the waits of the faults.
     fn run_nodes(
         &self,
         nodes: &KubernetesNodes<'_>,
+        block: Option<&EgressBlock>,
         cancel: &Stop,
         plan: &mut RunPlan,
         journal: &mut Journal<'_>,
     ) -> Result<(), RunError> {
-        let must_stop = || self.stop.is_set() || nodes.lost().is_some();
+        let lost_pod = || nodes.lost().or_else(|| block?.outside.lost());
+        let must_stop = || self.stop.is_set() || lost_pod().is_some();
         let outcome = base::thread::scope(|scope| {
             scope.spawn(|| nodes.keep_following(cancel));
             crate::connection::run_until(nodes, &must_stop, cancel, plan, journal)
         });
-        let lost = nodes.lost();
+        let lost = lost_pod();
         let noted = nodes.close().into_iter().try_for_each(|note| journal.note(note));
         match lost {
             Some(lost) if !self.stop.is_set() => Err(refusal(format!(

@@ -73,6 +73,15 @@ impl TestCluster {
         String::from_utf8_lossy(&output.stdout).into()
     }
 
+    /// Starts a script beside this file that plays a part which the cluster lacks. It ends with its input.
+    fn start_script(&self, name: &str) -> Child {
+        let mut script = Command::new(root().join("crates/cli/tests/cli").join(name));
+        script.arg(self.folder.path().join("c")).env("PATH", self.path_variable());
+        let mut script = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        assert_eq!(BufReader::new(script.stdout.take().unwrap()).lines().next().unwrap().unwrap(), "ready");
+        script
+    }
+
     fn assert_no_namespace_is_left(&self) {
         assert_eq!(self.shell("kubectl get namespaces --selector assize-run --output name"), "");
     }
@@ -153,6 +162,7 @@ fn each_mistake_of_a_rollout_gets_its_cause_and_the_suggested_change_passes() {
 fn etcd_is_valid_only_with_linearizable_reads_and_with_claims() {
     require_cluster!();
     let cluster = TestCluster::start(2);
+    let mut provisioner = cluster.start_script("kubernetes_volumes.sh");
     cluster.run("etcd.toml", &[]).expect(0);
     assert_eq!(cluster.faults().iter().filter(|fault| fault["proven"] == true).count(), 8);
 
@@ -170,6 +180,23 @@ fn etcd_is_valid_only_with_linearizable_reads_and_with_claims() {
         .run("etcd.toml", &[&deletion, "phases.load=20s", "recovery.timeout=40s"])
         .expect(1)
         .says(&["CrashLoopBackOff", "has lost its data"]);
+    assert!(provisioner.wait().unwrap().success());
+}
+
+#[test]
+#[ignore = "takes minutes: cargo xtask accept kubernetes"]
+fn a_claim_takes_no_volume_that_the_cluster_has() {
+    require_cluster!();
+    let cluster = TestCluster::start(1);
+    let no_faults = ["faults.at=[]", "phases.load=3s"];
+    cluster.run("etcd.toml", &no_faults).refuses(69, &["only volumes that it has made", "has no storage class"]);
+
+    let mut provisioner = cluster.start_script("kubernetes_volumes.sh");
+    cluster.shell(r#"kubectl patch persistentvolume volume-1 --patch '{"spec": {"storageClassName": "standard"}}'"#);
+    cluster.run("etcd.toml", &no_faults).expect(0);
+    assert_eq!(cluster.shell("kubectl get persistentvolume volume-1 --output 'jsonpath={.status.phase}'"), "Available");
+    assert_eq!(cluster.shell("kubectl get storageclasses --selector assize-run --output name"), "");
+    assert!(provisioner.wait().unwrap().success());
 }
 
 #[test]
@@ -272,10 +299,7 @@ fn a_lease_expires_under_pressure_in_pods() {
     };
     run("fenced", false, &[SLOW_CPU]).expect(2).says(&["no control group of its own"]);
 
-    let mut runtime = Command::new(root().join("crates/cli/tests/cli/kubernetes_groups.sh"));
-    runtime.arg(cluster.folder.path().join("c")).env("PATH", cluster.path_variable());
-    let mut runtime = runtime.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    assert_eq!(BufReader::new(runtime.stdout.take().unwrap()).lines().next().unwrap().unwrap(), "ready");
+    let mut runtime = cluster.start_script("kubernetes_groups.sh");
     run("trusting", true, &[SLOW_CPU]).expect(1).says(&["duplicate", "was short of"]);
     run("trusting", true, &[LOW_MEMORY]).expect(1).says(&["duplicate", "was short of"]);
     run("fenced", true, &[SLOW_CPU, LOW_MEMORY, NO_MEMORY]).expect(0);

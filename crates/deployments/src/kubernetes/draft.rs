@@ -22,8 +22,8 @@ const SETTINGS: &str = "
 # `kill`, `pause` and network faults need an agent with rights over the cluster's machines:
 # agent = true
 ";
-/// The time for a pod to go, and for its successor to start, beside its hooks and probes.
-const REPLACEMENT_SECONDS: u64 = 8;
+/// The time for a pod to go, and for its successor to pass its gate and start, beside its hooks and probes.
+const REPLACEMENT_SECONDS: u64 = 11;
 const RECOVERY_SECONDS: u64 = 10;
 /// More dependencies than this make a first run too long.
 const MAX_DELETED_DEPENDENCIES: usize = 2;
@@ -44,7 +44,7 @@ pub fn draft_plan(name: &str, path: &Path, folder: &Path) -> Result<String, Stri
 /// As [`draft_plan`].
 pub fn draft_from_objects(json: &str) -> Result<String, String> {
     let manifests = Manifests::from_objects(serde_json::from_str(json).map_err(|error| error.to_string())?);
-    manifests.relocate("assize", RunLimits { is_offline: true, allows_outside_objects: false });
+    manifests.relocate("assize", &RunLimits::DEFAULT);
     draft("plan", &manifests, "k8s")
 }
 

@@ -4,12 +4,11 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use base64::Engine as _;
-use plan::secret::{REDACTED, Secrets, is_distinctive, is_secret_name};
 use serde_json::Value;
 
 use super::kubectl::{Kubectl, read_objects};
-use super::object::{items, name_of, text};
+use super::object::{name_of, text};
+use super::secrets::find_secrets;
 use super::workload::Workload;
 
 const KUSTOMIZE_FILES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
@@ -55,7 +54,7 @@ fn manifest_files(path: &Path, depth: usize) -> Vec<PathBuf> {
 }
 
 impl Manifests {
-    /// Reads a file, a folder or a Kustomize folder, and registers the values of its Secrets for redaction.
+    /// Reads a file, a folder or a Kustomize folder, and registers its secrets for redaction.
     ///
     /// # Errors
     /// If it has no manifests, or `kubectl` refuses one.
@@ -67,9 +66,9 @@ impl Manifests {
         if let Some(missing) = Kubectl::missing() {
             return Err(format!("{} is missing; {}", missing.what, missing.hint));
         }
-        let manifests = Manifests::from_objects(read_objects(&mut command)?);
-        manifests.register_secrets();
-        Ok(manifests)
+        let objects = read_objects(&mut command)?;
+        plan::secret::register(find_secrets(&objects));
+        Ok(Manifests::from_objects(objects))
     }
 
     /// Keeps what an installation creates. A chart also has tests, and hooks for upgrades and removal.
@@ -99,33 +98,6 @@ impl Manifests {
         let spec = self.objects.iter_mut().find(is_it).and_then(|object| object["spec"].as_object_mut());
         spec.map(|spec| spec.insert("replicas".into(), replicas.into())).is_some()
     }
-
-    /// Registers the values of Secrets, and those of variables with secret names, for redaction.
-    pub(super) fn register_secrets(&self) {
-        let mut secrets = Secrets::default();
-        for secret in self.of_kind("Secret") {
-            let fields = |key: &str| secret[key].as_object().into_iter().flatten();
-            let plain = fields("stringData").map(|(key, value)| (key, text(value).to_string()));
-            let decoded = fields("data").filter_map(|(key, value)| Some((key, decode(text(value))?)));
-            // A Secret also holds names such as `admin`, which would then vanish from all output.
-            for (_, value) in plain.chain(decoded).filter(|(key, it)| is_secret_name(key) || is_distinctive(it)) {
-                secrets.add(value.trim(), REDACTED);
-                secrets.add(&base64::prelude::BASE64_STANDARD.encode(&value), REDACTED);
-                secrets.add_variable("", &value, "");
-            }
-        }
-        for workload in self.workloads() {
-            for variable in workload.containers().iter().flat_map(|container| items(&container["env"])) {
-                secrets.add_variable(text(&variable["name"]), text(&variable["value"]), &workload.name);
-            }
-        }
-        plan::secret::register(secrets);
-    }
-}
-
-/// The text of a value in a Secret's `data`.
-pub(super) fn decode(value: &str) -> Option<String> {
-    String::from_utf8(base64::prelude::BASE64_STANDARD.decode(value).ok()?).ok()
 }
 
 /// The arguments with which `kubectl` reads this path.

@@ -50,6 +50,26 @@ pub fn name_of(object: &Value) -> &str {
     text(&object["metadata"]["name"])
 }
 
+/// Names an object in a message: ``the Service `web` ``.
+pub fn describe(object: &Value) -> String {
+    format!("the {} `{}`", text(&object["kind"]), name_of(object))
+}
+
+/// The `spec` of the pods that an object makes, if it makes any.
+pub fn pod_spec(object: &Value) -> Option<&Value> {
+    object.pointer(pod_spec_pointer(object)).filter(|spec| spec["containers"].is_array())
+}
+
+/// The `metadata` of those pods.
+pub(super) fn pod_metadata(object: &Value) -> Option<&Value> {
+    object.pointer(pod_spec_pointer(object).strip_suffix("/spec")?)?.get("metadata")
+}
+
+/// The init containers and the other containers in the `spec` of a pod.
+pub(super) fn all_containers(spec: &Value) -> impl Iterator<Item = &Value> + Clone {
+    items(&spec["initContainers"]).iter().chain(items(&spec["containers"]))
+}
+
 /// The JSON pointer to the `spec` of the pods that an object makes, if it makes any.
 pub fn pod_spec_pointer(object: &Value) -> &'static str {
     match text(&object["kind"]) {

@@ -6,6 +6,9 @@ use serde_json::Value;
 
 use super::object::{WorkloadKind, items, name_of, text};
 
+/// The init container that assize puts before all others. It ends when the pod has no route out.
+pub const GATE_CONTAINER: &str = "assize-gate";
+
 /// A pod at one moment.
 #[derive(Clone, Debug, Default)]
 pub struct Pod(pub Value);
@@ -94,9 +97,19 @@ impl Pod {
         items(&self.0["status"]["containerStatuses"]).iter().map(ContainerStatus)
     }
 
-    /// The same with the init containers first.
+    /// The same with the init containers first. The gate is no part of the system, and is left out.
     pub fn all_containers(&self) -> impl Iterator<Item = ContainerStatus<'_>> {
-        items(&self.0["status"]["initContainerStatuses"]).iter().map(ContainerStatus).chain(self.containers())
+        self.init_containers().filter(|container| container.name() != GATE_CONTAINER).chain(self.containers())
+    }
+
+    /// The status of the gate, as long as the other containers wait for it.
+    pub fn pending_gate(&self) -> Option<ContainerStatus<'_>> {
+        let gate = self.init_containers().find(|container| container.name() == GATE_CONTAINER)?;
+        (gate.0["state"]["terminated"]["exitCode"] != 0).then_some(gate)
+    }
+
+    fn init_containers(&self) -> impl Iterator<Item = ContainerStatus<'_>> {
+        items(&self.0["status"]["initContainerStatuses"]).iter().map(ContainerStatus)
     }
 
     /// The statuses of the containers that are meant to keep running. An init container with a restart

@@ -32,9 +32,9 @@ pub(super) const KUBERNETES: Section = Section {
         ),
         field(
             "allow_outside_objects",
-            "`true` or `false`",
+            "list of kinds, `true` or `false`",
             "`false`",
-            "whether the manifests may create cluster-wide objects, objects in other namespaces, and pods that can change their machine",
+            "the kinds of objects that may [reach outside the run](../guides/kubernetes.md#allow-other-objects), like `[\"ClusterRole\", \"Certificate.cert-manager.io\"]`; `true` allows all kinds except custom resources",
         ),
         field(
             "ready",

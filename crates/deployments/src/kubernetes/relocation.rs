@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use serde_json::{Value, json};
 
-use super::manifests::{Manifests, decode};
+use super::kinds::{AllowedKinds, ObjectKind};
+use super::manifests::Manifests;
 use super::object::{items, name_of, pod_spec_pointer, text};
+use super::secrets::decode;
 
 /// The label of the pods in which the run's clients are.
 pub const CLIENT_LABEL: &str = "assize-client";
@@ -29,14 +31,31 @@ const ENTRY_KINDS: [&str; 13] = [
 ];
 /// These would replace pods beside the plan's faults.
 const SCALER_KINDS: [&str; 3] = ["HorizontalPodAutoscaler", "VerticalPodAutoscaler", "ScaledObject"];
+/// How the annotations begin that a Service keeps. With others, a controller may point a name or a load
+/// balancer in real use at the run, even if the Service has only an internal address.
+const SERVICE_ANNOTATIONS: [&str; 8] = [
+    "helm.sh/",
+    "kubectl.kubernetes.io/",
+    "meta.helm.sh/",
+    "prometheus.io/",
+    "service.alpha.kubernetes.io/tolerate-unready-endpoints",
+    "service.alpha.openshift.io/serving-cert-",
+    "service.beta.openshift.io/serving-cert-",
+    "service.kubernetes.io/topology-",
+];
 
 /// What the plan lets the objects do beyond their namespace.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct RunLimits {
     /// Whether deployed pods have no route out.
     pub is_offline: bool,
-    /// Whether the manifests may create objects outside the run's namespace, and change their machines.
-    pub allows_outside_objects: bool,
+    /// The kinds of objects that may reach outside the run's namespace, and change their machines.
+    pub allowed_kinds: AllowedKinds,
+}
+
+impl RunLimits {
+    /// The limits of a plan that allows nothing.
+    pub const DEFAULT: RunLimits = RunLimits { is_offline: true, allowed_kinds: AllowedKinds::NONE };
 }
 
 /// Manifests that are ready to be created.
@@ -62,14 +81,15 @@ impl Manifests {
     }
 
     /// Moves them into `namespace`.
-    pub fn relocate(&self, namespace: &str, limits: RunLimits) -> RelocatedManifests {
+    pub fn relocate(&self, namespace: &str, limits: &RunLimits) -> RelocatedManifests {
         let services = self.of_kind("Service").map(name_of).collect();
         let renaming = NamespaceRenaming { from: self.home_namespace(), to: namespace, services };
         let mut relocated = RelocatedManifests::default();
         for object in &self.objects {
             let kind = text(&object["kind"]);
             let name = name_of(object);
-            if kind == "Namespace" && name == renaming.from {
+            let full_kind = ObjectKind::from_object(object);
+            if full_kind.is("Namespace") && name == renaming.from {
                 relocated.namespace_labels = object["metadata"]["labels"].as_object().cloned().unwrap_or_default();
                 relocated.namespace_labels.remove("kubernetes.io/metadata.name");
             } else if ENTRY_KINDS.contains(&kind) {
@@ -81,15 +101,18 @@ impl Manifests {
             } else {
                 let mut object = object.clone();
                 renaming.apply(&mut object);
-                match kind {
-                    "Secret" => renaming.apply_to_secret(&mut object),
-                    "Service" => relocated.notes.extend(keep_inside(&mut object)),
-                    "NetworkPolicy" => adapt_policy(&mut object, limits.is_offline),
-                    "CiliumNetworkPolicy" if limits.is_offline => remove_cilium_egress(&mut object),
+                match (full_kind.group, kind) {
+                    ("", "Secret") => renaming.apply_to_secret(&mut object),
+                    ("", "Service") => {
+                        relocated.notes.extend(remove_annotations(&mut object));
+                        relocated.notes.extend(keep_inside(&mut object));
+                    }
+                    ("networking.k8s.io", "NetworkPolicy") => adapt_policy(&mut object, limits.is_offline),
+                    ("cilium.io", "CiliumNetworkPolicy") if limits.is_offline => remove_cilium_egress(&mut object),
                     _ => {}
                 }
                 if let Some(spec) = object.pointer_mut(pod_spec_pointer(&object))
-                    && !limits.allows_outside_objects
+                    && !limits.allowed_kinds.allows(full_kind)
                     && keep_off_machine(spec)
                 {
                     relocated.notes.push(format!(
@@ -160,13 +183,22 @@ impl NamespaceRenaming<'_> {
     }
 }
 
+/// Removes the annotations of a Service that are not known to be harmless. Returns a note if it had any.
+fn remove_annotations(service: &mut Value) -> Option<String> {
+    let name = name_of(service).to_string();
+    let annotations = service.pointer_mut("/metadata/annotations")?.as_object_mut()?;
+    let is_harmless = |key: &str| SERVICE_ANNOTATIONS.iter().any(|start| key.starts_with(start));
+    let removed = Vec::from_iter(annotations.keys().filter(|key| !is_harmless(key)).cloned());
+    annotations.retain(|key, _| is_harmless(key));
+    let list = removed.join("`, `");
+    (!removed.is_empty()).then(|| {
+        format!("the Service `{name}` has no annotation `{list}` here, so that nothing outside reaches the run")
+    })
+}
+
 /// Takes away a Service's ways in from outside, and a fixed address that may be taken. Returns a note if it had one.
 fn keep_inside(service: &mut Value) -> Option<String> {
     let name = name_of(service).to_string();
-    if let Some(annotations) = service.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut) {
-        // With these, a controller would point a name in real use at the run.
-        annotations.retain(|key, _| !key.starts_with("external-dns."));
-    }
     let spec = service.get_mut("spec")?.as_object_mut()?;
     let is_outside = |key: &str| {
         key.to_lowercase().contains("loadbalancer")

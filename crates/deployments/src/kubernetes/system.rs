@@ -21,6 +21,7 @@ use super::object::text;
 use super::pod::Pod;
 use super::reference::KUBERNETES;
 use super::relocation::RunLimits;
+use super::secrets::find_secrets;
 use super::selection::{KnownObjects, NodeSelection, SERVICE_SUFFIX};
 use super::workload::Workload;
 use crate::command::NodeProbes;
@@ -99,9 +100,8 @@ fn list_running(context: Option<String>, namespace: &str, selector: &str) -> Res
     if pods.is_empty() {
         return Err(format!("no pod in `{namespace}` has the labels `{selector}`"));
     }
-    let running = Manifests { objects: [pods, list(&["services"])?].concat() };
-    running.register_secrets();
-    Ok(running.objects)
+    plan::secret::register(find_secrets(&pods));
+    Ok([pods, list(&["services"])?].concat())
 }
 
 /// Reads every setting before it gives up, so that all errors are reported at once.
@@ -133,7 +133,7 @@ pub(super) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
     info.settle = system.or_declared(KUBERNETES.fields, "settle");
     let limits = RunLimits {
         is_offline: system.get_or_declared(KUBERNETES.fields, "offline"),
-        allows_outside_objects: system.get_or_declared(KUBERNETES.fields, "allow_outside_objects"),
+        allowed_kinds: system.get_or_declared(KUBERNETES.fields, "allow_outside_objects"),
     };
     let init = system.unexpanded().get("init");
     let selection = selection?;

@@ -1,9 +1,7 @@
 use expect_test::expect;
 use serde_json::{Value, json};
 
-use super::{Manifests, Pod, RunLimits, Workload, WorkloadKind, draft_from_objects};
-
-const DEFAULT_LIMITS: RunLimits = RunLimits { is_offline: true, allows_outside_objects: false };
+use super::{AllowedKinds, Manifests, Pod, RunLimits, Workload, WorkloadKind, draft_from_objects};
 
 fn workload(kind: &str, name: &str, image: &str, port: u16) -> Value {
     let container = json!({ "name": name, "image": image, "ports": [{ "name": "main", "containerPort": port }] });
@@ -67,13 +65,20 @@ fn a_cluster_gets_its_load_at_each_member() {
 }
 
 #[test]
+fn a_draft_allows_no_custom_resource() {
+    let database = json!({ "apiVersion": "sql.cloud.test/v1", "kind": "Database", "metadata": { "name": "db" } });
+    let objects = json!([workload("Deployment", "shop", "example/shop:1", 8080), database]);
+    assert!(!draft_from_objects(&objects.to_string()).unwrap().contains("allow_outside_objects"));
+}
+
+#[test]
 fn references_follow_the_objects_into_the_new_namespace() {
     let data = json!({
         "peers": "db-0.db.shop.svc.cluster.local:1,db.shop:2,db.shopping:3,www.shop.example,other.shop:4",
         "elsewhere": "db.staging.svc",
     });
     let config = json!({ "kind": "ConfigMap", "metadata": { "name": "shop", "namespace": "shop" }, "data": data });
-    let relocated = Manifests { objects: vec![config, service("db", "db", 1)] }.relocate("run", DEFAULT_LIMITS);
+    let relocated = Manifests { objects: vec![config, service("db", "db", 1)] }.relocate("run", &RunLimits::DEFAULT);
     let config = &relocated.objects[0];
     assert_eq!(config["metadata"], json!({ "name": "shop", "namespace": "run" }));
     assert_eq!(
@@ -87,7 +92,7 @@ fn references_follow_the_objects_into_the_new_namespace() {
 fn the_api_server_keeps_its_name() {
     let config =
         json!({ "kind": "ConfigMap", "metadata": {}, "data": { "hosts": "kubernetes.default.svc db.default.svc" } });
-    let relocated = Manifests { objects: vec![config] }.relocate("run", DEFAULT_LIMITS);
+    let relocated = Manifests { objects: vec![config] }.relocate("run", &RunLimits::DEFAULT);
     assert_eq!(relocated.objects[0]["data"]["hosts"], "kubernetes.default.svc db.run.svc");
 }
 
@@ -96,15 +101,18 @@ fn nothing_leads_into_or_out_of_the_run() {
     let mut public = service("web", "web", 80);
     public["spec"]["type"] = "LoadBalancer".into();
     public["spec"]["ports"][0]["nodePort"] = 30080.into();
+    public["metadata"]["annotations"] = json!({ "external-dns.alpha.kubernetes.io/hostname": "a", "cloud.google.com/neg": "b", "prometheus.io/port": "c" });
+    let rules = json!({ "policyTypes": ["Egress"], "egress": [{}] });
     let policy =
-        json!({ "kind": "NetworkPolicy", "metadata": {}, "spec": { "policyTypes": ["Egress"], "egress": [{}] } });
+        json!({ "apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {}, "spec": rules });
     let ingress = json!({ "kind": "Ingress", "metadata": { "name": "web" } });
-    let relocated = Manifests { objects: vec![public, policy, ingress] }.relocate("run", DEFAULT_LIMITS);
+    let relocated = Manifests { objects: vec![public, policy, ingress] }.relocate("run", &RunLimits::DEFAULT);
     let [public, policy] = &relocated.objects[..] else { panic!("{relocated:?}") };
     assert_eq!(public["spec"]["type"], "ClusterIP");
     assert_eq!(public["spec"]["ports"][0].get("nodePort"), None);
     assert_eq!(policy["spec"], json!({ "policyTypes": ["Egress"] }));
-    assert_eq!(relocated.notes.len(), 2);
+    assert_eq!(public["metadata"]["annotations"], json!({ "prometheus.io/port": "c" }));
+    assert_eq!(relocated.notes.len(), 3);
 }
 
 #[test]
@@ -115,12 +123,12 @@ fn a_pod_changes_its_machine_only_if_the_plan_allows_it() {
     spec["containers"][0]["volumeMounts"] = json!([{ "name": "data" }, { "name": "tmp" }]);
     spec["containers"][0]["ports"][0]["hostPort"] = 5432.into();
     let manifests = Manifests { objects: vec![db] };
-    let relocated = manifests.relocate("run", DEFAULT_LIMITS);
+    let relocated = manifests.relocate("run", &RunLimits::DEFAULT);
     let container = &relocated.objects[0]["spec"]["template"]["spec"]["containers"][0];
     assert_eq!(container["volumeMounts"], json!([{ "name": "data", "readOnly": true }, { "name": "tmp" }]));
     assert_eq!(container["ports"][0].get("hostPort"), None);
-    let allowed = RunLimits { allows_outside_objects: true, ..DEFAULT_LIMITS };
-    assert_eq!(manifests.relocate("run", allowed).objects, manifests.objects);
+    let allowed = RunLimits { is_offline: true, allowed_kinds: AllowedKinds::BuiltIn };
+    assert_eq!(manifests.relocate("run", &allowed).objects, manifests.objects);
 }
 
 #[test]

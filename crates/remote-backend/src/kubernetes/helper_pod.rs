@@ -33,7 +33,7 @@ const DEADLINE_MARGIN: Duration = Duration::from_secs(3600);
 /// The reasons for which a container waits if its image is not to be had.
 pub(super) const IMAGE_ERRORS: [&str; 3] = ["ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"];
 /// The user `nobody`.
-const CLIENT_USER: u32 = 65534;
+pub(super) const CLIENT_USER: u32 = 65534;
 const AGENT_CAPABILITIES: [&str; 5] = ["KILL", "SYS_PTRACE", "SYS_ADMIN", "NET_ADMIN", "NET_RAW"];
 
 /// What a helper pod may do.
@@ -49,7 +49,7 @@ pub(super) enum HelperRights<'a> {
 #[derive(Clone)]
 pub(super) struct HelperPods {
     api: ApiClient,
-    image: String,
+    pub image: String,
     start_timeout: Duration,
     deadline: Duration,
     stop: Stop,

@@ -4,16 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
-use deployments::kubernetes::{KubernetesSystem, PodSource, items, name_of, pod_spec_pointer, text};
+use deployments::kubernetes::{
+    KubernetesSystem, ObjectKind, PlannedObject, PodSource, describe, has_claims, items, name_of, pod_spec,
+    refuse_escapes, text, use_own_classes,
+};
 use serde_json::{Map, Value, json};
 
 use super::api::{self, ApiClient};
+use super::gate::NetworkGate;
 use super::undo::UndoList;
 
 /// The label of the run's namespaces, and of its objects outside them. Its value is the run's own namespace.
 const RUN_LABEL: &str = "assize-run";
-/// These come last, so that their pods find what they mount and call.
-const POD_KINDS: [&str; 6] = ["Pod", "Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob"];
 /// The server needs a moment to serve a kind that has just been defined.
 const NEW_KIND_ATTEMPTS: usize = 20;
 
@@ -117,10 +119,28 @@ pub(super) fn place(
         let namespace = object["metadata"]["namespace"].as_str().filter(|it| !it.is_empty()).unwrap_or(&namespaces.own);
         placed.push(PlacedObject { group, resource, namespace: is_namespaced.then(|| namespace.into()), object });
     }
-    refuse_escapes(system, namespaces, &placed)?;
-    let rank = |kind: &str| (!matches!(kind, "Namespace" | "CustomResourceDefinition"), POD_KINDS.contains(&kind));
-    placed.sort_by_key(|placed| rank(text(&placed.object["kind"])));
+    let planned = placed.iter().map(|it| PlannedObject { object: &it.object, namespace: it.namespace.as_deref() });
+    refuse_escapes(&Vec::from_iter(planned), &namespaces.own, &system.limits)?;
+    placed.sort_by_key(PlacedObject::creation_order);
     Ok(placed)
+}
+
+/// Gives the claims among the objects storage classes of the run's own, and adds those to the objects.
+pub(super) fn add_storage_classes(
+    api: &ApiClient,
+    namespaces: &RunNamespaces,
+    placed: &mut Vec<PlacedObject>,
+) -> Result<(), String> {
+    let mut existing = Value::Null;
+    if placed.iter().any(PlacedObject::has_claims) {
+        existing = api.get("/apis/storage.k8s.io/v1/storageclasses")?;
+    }
+    let mut objects = Vec::from_iter(placed.iter_mut().map(|placed| &mut placed.object));
+    for object in use_own_classes(&mut objects, items(&existing["items"]), &namespaces.own)? {
+        let group = ObjectKind::from_object(&object).group.into();
+        placed.insert(0, PlacedObject { group, resource: "storageclasses".into(), namespace: None, object });
+    }
+    Ok(())
 }
 
 /// The kinds that the manifests define themselves: by group and kind, the plural and whether it has namespaces.
@@ -137,53 +157,24 @@ fn group_of(version: &str) -> &str {
     version.split_once('/').map_or("", |(group, _)| group)
 }
 
-fn describe(object: &Value) -> String {
-    format!("the {} `{}`", text(&object["kind"]), name_of(object))
-}
-
-fn refuse_escapes(
-    system: &KubernetesSystem,
-    namespaces: &RunNamespaces,
-    placed: &[PlacedObject],
-) -> Result<(), String> {
-    let outside = placed.iter().filter(|placed| placed.is_outside(namespaces)).map(|placed| match &placed.namespace {
-        Some(namespace) => format!("{} is in the namespace `{namespace}`", describe(&placed.object)),
-        None => format!("{} is cluster-wide", describe(&placed.object)),
-    });
-    let privileged = placed.iter().filter(|placed| placed.has_rights_over_machine());
-    let privileged = privileged.map(|placed| format!("{} has rights over its machine", describe(&placed.object)));
-    let outside = Vec::from_iter(outside.chain(privileged));
-    if !outside.is_empty() && !system.limits.allows_outside_objects {
-        let hint = "take that out, or confirm it with `--set system.allow_outside_objects=true`";
-        return Err(format!("a run touches only its own namespace, but {}; {hint}", outside.join(", and ")));
-    }
-    // No policy of the run's namespace applies to these.
-    let has_route_out = |placed: &&PlacedObject| {
-        let uses_machine = placed.pod_spec()["hostNetwork"] == true;
-        uses_machine || (placed.is_outside(namespaces) && POD_KINDS.contains(&text(&placed.object["kind"])))
-    };
-    match placed.iter().find(has_route_out) {
-        Some(placed) if system.limits.is_offline => Err(format!(
-            "{} is not in the network of the run's namespace, so it has a route out; allow that with `--set system.offline=false`",
-            describe(&placed.object)
-        )),
-        _ => Ok(()),
-    }
-}
-
 impl PlacedObject {
     pub fn is_outside(&self, namespaces: &RunNamespaces) -> bool {
         self.namespace.as_ref() != Some(&namespaces.own)
     }
 
-    fn pod_spec(&self) -> &Value {
-        self.object.pointer(pod_spec_pointer(&self.object)).unwrap_or(&Value::Null)
+    pub fn has_claims(&self) -> bool {
+        has_claims(&self.object)
     }
 
-    fn has_rights_over_machine(&self) -> bool {
-        let spec = self.pod_spec();
-        let mut containers = ["initContainers", "containers"].into_iter().flat_map(|key| items(&spec[key]));
-        spec["hostPID"] == true || containers.any(|container| container["securityContext"]["privileged"] == true)
+    /// Namespaces and definitions come first, and then the other cluster-wide objects, so that no claim is
+    /// created if the name of its volume is taken. Pods come last, so that they find what they mount and call.
+    fn creation_order(&self) -> u8 {
+        match text(&self.object["kind"]) {
+            "Namespace" | "CustomResourceDefinition" => 0,
+            _ if self.namespace.is_none() => 1,
+            _ if pod_spec(&self.object).is_none() => 2,
+            _ => 3,
+        }
     }
 
     fn path(&self) -> String {
@@ -212,9 +203,13 @@ pub(super) fn create(
     undo: &UndoList,
     namespaces: &RunNamespaces,
     objects: &[PlacedObject],
+    gate: Option<&NetworkGate>,
 ) -> Result<(), String> {
     for placed in objects {
         let mut object = placed.object.clone();
+        if let Some(gate) = gate {
+            gate.add_to(&mut object);
+        }
         if let Some(metadata) = object["metadata"].as_object_mut() {
             // A manifest may have been saved from a cluster.
             metadata.retain(|key, _| !["resourceVersion", "uid", "ownerReferences"].contains(&key.as_str()));

@@ -51,6 +51,9 @@ pub(super) fn needed(
         add(own, "networking.k8s.io", "networkpolicies", &["create"]);
         add("default", "discovery.k8s.io", "endpointslices", &["get"]);
     }
+    if objects.iter().any(PlacedObject::has_claims) {
+        add("", "storage.k8s.io", "storageclasses", &["create", "delete", "list"]);
+    }
     for object in objects {
         let verbs: &[&str] = if object.is_outside(namespaces) { &["create", "delete", "list"] } else { &["create"] };
         add(object.namespace.as_deref().unwrap_or_default(), &object.group, &object.resource, verbs);

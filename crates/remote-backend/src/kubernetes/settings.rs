@@ -19,7 +19,7 @@ pub(super) const SECTION: Section = Section {
             "image",
             "text",
             "`\"debian:stable-slim\"`",
-            "the image into which assize copies itself; it needs a shell, and a glibc that is not older than this machine's",
+            "the image into which assize copies itself; it needs `bash` and `timeout`, or a shell and `nc`, and a glibc that is not older than this machine's",
         ),
         field(
             "clients",

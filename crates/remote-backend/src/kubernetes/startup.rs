@@ -7,6 +7,7 @@ use deployments::kubernetes::{KubernetesSystem, Pod, PodSource, name_of, text};
 use runner::{Event, Journal, Stop};
 use sut::RunError;
 
+use super::gate::NO_PROGRAM;
 use super::helper_pod::IMAGE_ERRORS;
 use super::tracker::{PodStates, PodTracker, TrackedPod};
 
@@ -50,7 +51,16 @@ pub(super) fn obstacle(states: &PodStates, pod: &Pod) -> Option<PodObstacle> {
         };
         return obstacle(format!("cannot be scheduled: {error}"), outlook);
     }
-    for container in pod.all_containers() {
+    if let Some(gate) = pod.pending_gate() {
+        if gate.terminations().any(|end| end["exitCode"] == NO_PROGRAM) {
+            let text = "cannot check its network: `kubernetes.image` needs `bash` and `timeout`, or `nc`";
+            return obstacle(text.into(), ObstacleOutlook::Final);
+        }
+        if gate.is_running() {
+            return obstacle("waits until the cluster has applied its network policy".into(), ObstacleOutlook::Usual);
+        }
+    }
+    for container in pod.pending_gate().into_iter().chain(pod.all_containers()) {
         let name = container.name();
         let (reason, message) = container.waiting().unwrap_or_default();
         let failure = container.terminations().last().filter(|end| end["exitCode"] != 0 || container.restarts() > 0);
