@@ -7,19 +7,22 @@ use crate::cascade::is_within;
 use crate::document::{Document, join};
 use crate::secret::fields::{replace_fields, secret_fields};
 use crate::secret::names::{Secrecy, is_path, variable_holds_secret};
+use crate::secret::variables::secrets_in;
 use crate::secret::{REDACTED, Secrets, is_secret_name};
 use crate::table::Table;
-use crate::template::variables;
+use crate::template::{placeholders, variables};
 use crate::tree::{Item, Value};
 
 /// The tables whose keys the user chooses, and whose values are templates.
 const FREE_TABLES: [&str; 7] = ["env", "files", "form", "json", "options", "query", "vars"];
 
 impl Document {
-    /// Replaces the credentials in `headers`, `basic_auth`, `[client]` and `[api]` by placeholders, so
-    /// that the [effective](Document::effective) plan can be stored: `Authorization: Bearer abc`
-    /// becomes `Authorization: Bearer {env.ASSIZE_AUTHORIZATION}`. Call it when all sections are read.
+    /// Replaces the credentials in `headers`, `basic_auth`, `[client]`, `[api]` and the `env` tables by
+    /// placeholders, so that the [effective](Document::effective) plan can be stored:
+    /// `Authorization: Bearer abc` becomes `Authorization: Bearer {env.ASSIZE_AUTHORIZATION}`. Call it
+    /// when all sections are read.
     pub fn hide_credentials(&mut self) {
+        let plan_name = self.root.find("name").and_then(|name| name.item.as_str()).unwrap_or_default().to_string();
         let mut variables = CredentialVariables { secrets: self.secrets.get_mut(), taken: &self.environment.values };
         for entry in &mut self.root.entries {
             let is_of_client = matches!(entry.key.as_str(), "client" | "api");
@@ -31,6 +34,8 @@ impl Document {
                     *text = variables.hide("password", text);
                 } else if is_of_client && is_credential(setting, text) {
                     *text = variables.placeholder(last_key(setting), text);
+                } else if is_within(setting, "system") && parent_key(setting) == "env" {
+                    variables.hide_in_variable(last_key(setting), text, &plan_name);
                 }
             });
         }
@@ -120,9 +125,35 @@ impl CredentialVariables<'_> {
                         value.contains(|c: char| !c.is_ascii_alphanumeric() && !"-_.~!@#*=/".contains(c));
                     if needs_escape && !is_verbatim { value.into() } else { self.hide(name, value) }
                 });
+                if parent_key(setting) == "env" {
+                    self.hide_in_variable(key, text, "");
+                }
             }
             _ => {}
         }
+    }
+
+    /// Replaces only the secret parts of the value, so that the rest of a URL stays readable.
+    fn hide_in_variable(&mut self, name: &str, value: &mut String, public: &str) {
+        let mut spans = secrets_in(name, value, public);
+        for placeholder in placeholders(value) {
+            let start = placeholder.before().len();
+            spans.retain(|span| span.end <= start || span.start >= start + placeholder.as_str().len());
+        }
+        // A placeholder would be text there.
+        spans.retain(|span| !value[..span.start].ends_with(['{', '$']));
+        spans.sort_by_key(|span| (span.start, std::cmp::Reverse(span.end)));
+        let mut hidden = String::new();
+        let mut done = 0;
+        for span in spans {
+            self.secrets.add_with_items(&value[span.clone()], REDACTED);
+            if span.start >= done {
+                hidden += &value[done..span.start];
+                hidden += &self.placeholder(name, &value[span.clone()]);
+                done = span.end;
+            }
+        }
+        *value = hidden + &value[done..];
     }
 
     fn hide_header(&mut self, line: &mut String) {
@@ -244,6 +275,10 @@ mod tests {
             "system.start=a --api-key k3y9 {port}",
             r#""a --api-key {env.ASSIZE_API_KEY} {port}" ASSIZE_API_KEY=k3y9"#,
         );
+        check(
+            "system.env.CHAT=https://a.test/Xq7Lm2Vb9Tn4Rk8W",
+            r#""https://a.test/{env.ASSIZE_CHAT}" ASSIZE_CHAT=Xq7Lm2Vb9Tn4Rk8W"#,
+        );
         check("workload.headers=['X-Auth: abc']", r#"["X-Auth: {env.ASSIZE_X_AUTH}"] ASSIZE_X_AUTH=abc"#);
     }
 
@@ -261,6 +296,22 @@ mod tests {
             "name=password=Zq81xK4vB7",
         ] {
             check(option, "unchanged");
+        }
+    }
+
+    #[test]
+    fn the_secrets_of_an_env_table_become_placeholders() {
+        for (variable, stored) in [
+            ("DB_PASSWORD = 'hunter2'", "{env.ASSIZE_DB_PASSWORD}"),
+            ("DB = 'pg://shop:hunter2@{db.addr}/shop'", "pg://shop:{env.ASSIZE_DB}@{db.addr}/shop"),
+            ("CHAT = 'https://a.test/Xq7Lm2Vb9Tn4Rk8W'", "https://a.test/{env.ASSIZE_CHAT}"),
+            ("API_TOKEN = '{vars.token_of_node_1}'", "{vars.token_of_node_1}"),
+            ("POSTGRES_PASSWORD = 'postgres'", "postgres"),
+            ("KAFKA_CLUSTER_ID = 'MkU3OEVBNTcwNTJENDM2Qk'", "MkU3OEVBNTcwNTJENDM2Qk"),
+        ] {
+            let mut document = Document::parse("my.toml", &format!("system.roles.app.env.{variable}")).expect("TOML");
+            document.hide_credentials();
+            assert!(document.effective().ends_with(&format!(" = \"{stored}\"\n")), "{}", document.effective());
         }
     }
 

@@ -9,7 +9,8 @@
 //! - Files pass through [`redact_file`], and terminal output through [`redact_output`].
 //! - [`redact`] is for text that is about to be cut, recorded in the history, or put into a sentence.
 //!   [`redact_response`] also redacts the fields with secret names, whose values nobody has registered.
-//! - `names` decides which names are secret.
+//! - `names` decides which names are secret, `random` which words are random, and `variables` what is
+//!   secret in a variable.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,18 +19,22 @@ use serde_json::Value;
 
 use crate::escape::Escape;
 
+mod candidates;
 mod decode;
 pub(crate) mod fields;
 mod index;
 pub(crate) mod names;
 mod output;
+mod random;
 mod registry;
 mod search;
+pub(crate) mod variables;
 
-pub use fields::{is_secret_field, redact_fields, redact_response, register_fields};
-use index::{MIN_BYTES, MIN_BYTES_INSIDE_WORD, SecretIndex, SecretKey};
+pub use fields::{is_secret_field, redact_fields, redact_response, register_fields, replace_fields};
+use index::{MIN_BYTES, MIN_BYTES_INSIDE_WORD, SecretIndex};
 pub use names::is_secret_name;
 pub use output::{redact_file, redact_output, write_file};
+pub use random::random_words;
 pub use registry::{
     any_declared, any_registered, credentials_in, hidden_credentials, redact, register, register_token,
     register_undeclared, take_new_tokens,
@@ -92,10 +97,8 @@ impl fmt::Debug for Secrets {
 impl Secrets {
     /// Adds a value, in every spelling that it can have in a request.
     pub fn add(&mut self, value: &str, replacement: &str) {
-        for key in spellings(value) {
-            if !self.index.contains(&key) {
-                self.index.insert(key, replacement.into());
-            }
+        for spelling in spellings(value) {
+            self.index.insert_new(spelling.as_bytes(), replacement.into());
         }
     }
 
@@ -105,19 +108,21 @@ impl Secrets {
         items(value).iter().for_each(|item| self.add(item, REDACTED));
     }
 
-    /// Adds what looks like a secret in a variable that no plan has declared as one: its value, or
-    /// the password of a URL in it. Words that `public` spells out, such as a service's name, are none.
+    /// Adds what looks like a secret in a variable that no plan has declared as one: its value if it has
+    /// a secret name, the password of a URL in it, and its long random words. Words that `public` spells
+    /// out, such as a service's name, are none.
     pub fn add_variable(&mut self, name: &str, value: &str, public: &str) {
-        let is_public = |secret: &str| !names::looks_random(secret) && public.contains(secret);
-        if names::variable_holds_secret(name, value) && !is_public(value) {
-            self.add_with_items(value, REDACTED);
+        for span in variables::secrets_in(name, value, public) {
+            self.add_with_items(&value[span], REDACTED);
         }
-        for field in fields::secret_fields(value) {
-            let secret = &value[field.span];
-            if names::Secrecy::from_name(field.name).is_confirmed_by(secret) && !is_public(secret) {
-                self.add_with_items(secret, REDACTED);
-            }
-        }
+    }
+
+    /// The same for variables that belong together. A word that one of them shows to be a hash or a
+    /// part of a path is public in the others too.
+    pub fn add_variables(&mut self, all: &[(String, String)], public: &str) {
+        let readable = all.iter().flat_map(|(name, value)| variables::readable_words(name, value));
+        let public = Vec::from_iter(readable.chain([public])).join("\n");
+        all.iter().for_each(|(name, value)| self.add_variable(name, value, &public));
     }
 
     /// Replaces the secrets in `text`, including one that is truncated by `...`.
@@ -133,7 +138,7 @@ pub fn password_in_url(url: &str) -> Option<&str> {
 }
 
 /// The value, and those of its spellings that decoding does not undo.
-fn spellings(value: &str) -> Vec<SecretKey> {
+fn spellings(value: &str) -> Vec<String> {
     let value = value.trim();
     if value.len() < MIN_BYTES {
         return Vec::new();
@@ -145,7 +150,7 @@ fn spellings(value: &str) -> Vec<SecretKey> {
         let lines = value.lines().map(str::trim).filter(|line| line.len() >= 16 && !line.starts_with("-----"));
         all.extend(lines.map(String::from));
     }
-    all.iter().map(|spelling| SecretKey::new(spelling.as_bytes())).collect()
+    all
 }
 
 /// The parts of a secret that a program may use by themselves.

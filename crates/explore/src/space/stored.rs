@@ -23,6 +23,8 @@ impl BasePlan {
         let mut current = Document::parse(&self.source.file, &self.render(&Case::default())?)?;
         let Some((header, plan)) = stored.split_once('\n') else { return Ok(false) };
         let Ok(mut stored) = Document::parse(&self.source.file, plan) else { return Ok(false) };
+        // Earlier releases have stored the secrets of `env` tables.
+        stored.hide_credentials();
         // It changes no run, so a search may go on with more in it.
         stored.remove("untested");
         current.remove("untested");

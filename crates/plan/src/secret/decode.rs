@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use super::index::MIN_BYTES;
+use super::index::SecretIndex;
 
 /// The longest named entity of HTML has 33 bytes.
 const MAX_ENTITY_BYTES: usize = 33;
@@ -20,6 +20,8 @@ pub(super) enum Encoding {
     Entity,
     /// The standard and the URL-safe alphabet, at any alignment.
     Base64,
+    /// Two digits for each byte, in either case and at either alignment.
+    Hexadecimal,
 }
 
 /// A text after decoding.
@@ -50,13 +52,15 @@ impl DecodedText {
 }
 
 impl Encoding {
-    /// `None` if nothing in the text has this encoding.
-    pub(super) fn decode(self, text: &[u8]) -> Option<DecodedText> {
+    /// `None` if nothing in the text has this encoding. Almost any word is valid Base64, so what digits
+    /// decode to counts only if it could spell one of the `secrets`.
+    pub(super) fn decode(self, text: &[u8], secrets: &SecretIndex) -> Option<DecodedText> {
         match self {
             Encoding::Backslash => unescape(text, b'\\', backslash),
             Encoding::Percent => unescape(text, b'%', percent),
             Encoding::Entity => unescape(text, b'&', entity),
-            Encoding::Base64 => base64_words(text),
+            Encoding::Base64 => BASE64.decode_words(text, secrets),
+            Encoding::Hexadecimal => HEXADECIMAL.decode_words(text, secrets),
         }
     }
 }
@@ -131,60 +135,83 @@ fn character(length: usize, code: u32) -> Option<EscapeSequence> {
     Some((length, char::from_u32(code)?.to_string().into_bytes()))
 }
 
-/// Decodes each word from each of its first four characters: in `/reset/c2VjcmV0`, nothing shows
-/// where the Base64 begins.
-fn base64_words(text: &[u8]) -> Option<DecodedText> {
-    let mut decoded = DecodedText::default();
-    let mut bytes = Vec::new();
-    let mut start = 0;
-    let sextets = Vec::from_iter(text.iter().map(|character| sextet(*character)));
-    for word in sextets.split(|sextet| *sextet == NO_SEXTET) {
-        for skipped in 0..4 {
-            let length = word.len().saturating_sub(skipped) * 3 / 4;
-            if length < MIN_BYTES {
-                break;
-            }
-            bytes.clear();
-            bytes.extend((0..length).map(|index| base64_byte(&word[skipped..], index)));
-            push_utf8(&mut decoded, &bytes, start + skipped);
-        }
-        start += word.len() + 1;
+/// An encoding in which each character stands for some bits.
+struct DigitEncoding {
+    bits: usize,
+    /// So many characters make whole bytes.
+    group: usize,
+    /// The value of each character, or `NO_DIGIT`.
+    values: [u8; 256],
+}
+
+const NO_DIGIT: u8 = u8::MAX;
+static BASE64: DigitEncoding = DigitEncoding::new(6, 4)
+    .with(b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/", 0)
+    .with(b"-_", 62);
+static HEXADECIMAL: DigitEncoding = DigitEncoding::new(4, 2).with(b"0123456789abcdef", 0).with(b"ABCDEF", 10);
+
+impl DigitEncoding {
+    const fn new(bits: usize, group: usize) -> DigitEncoding {
+        DigitEncoding { bits, group, values: [NO_DIGIT; 256] }
     }
-    (!decoded.bytes.is_empty()).then_some(decoded)
-}
 
-/// Byte n has its bits in the two characters from 4n/3.
-fn base64_byte(sextets: &[u8], index: usize) -> u8 {
-    let first = index * 4 / 3;
-    let shift = 2 + 2 * (index % 3);
-    (sextets[first] << shift) | (sextets[first + 1] >> (6 - shift))
-}
-
-/// Adds the stretches of UTF-8 in what the Base64 at `start` decodes to. The rest has no secret.
-fn push_utf8(decoded: &mut DecodedText, bytes: &[u8], start: usize) {
-    let mut offset = 0;
-    for chunk in bytes.utf8_chunks() {
-        if chunk.valid().len() >= MIN_BYTES {
-            for (index, byte) in (offset..).zip(chunk.valid().bytes()) {
-                let first = start + index * 4 / 3;
-                decoded.push(byte, first..first + 2);
-            }
-            // Separates the stretches: no UTF-8 has this byte.
-            decoded.push(0xff, start..start);
+    const fn with(mut self, digits: &[u8], first_value: u8) -> DigitEncoding {
+        let mut index = 0;
+        while index < digits.len() {
+            self.values[digits[index] as usize] = first_value + index as u8;
+            index += 1;
         }
-        offset += chunk.valid().len() + chunk.invalid().len();
+        self
     }
-}
 
-const NO_SEXTET: u8 = 64;
+    /// Decodes each word from each character of its first group: in `/reset/c2VjcmV0`, nothing shows
+    /// where the Base64 begins.
+    fn decode_words(&self, text: &[u8], secrets: &SecretIndex) -> Option<DecodedText> {
+        let min_digits = (secrets.min_length() * 8).div_ceil(self.bits);
+        let mut decoded = DecodedText::default();
+        let mut bytes = Vec::new();
+        let mut start = 0;
+        while start + min_digits <= text.len() {
+            let mut end = start;
+            while end < text.len() && self.values[text[end] as usize] != NO_DIGIT {
+                end += 1;
+            }
+            for first in (start..start + self.group).take_while(|first| first + min_digits <= end) {
+                self.decode_digits(&text[first..end], &mut bytes);
+                self.push_candidates(&mut decoded, &bytes, first, secrets);
+            }
+            start = end + 1;
+        }
+        (!decoded.bytes.is_empty()).then_some(decoded)
+    }
 
-fn sextet(character: u8) -> u8 {
-    match character {
-        b'A'..=b'Z' => character - b'A',
-        b'a'..=b'z' => character - b'a' + 26,
-        b'0'..=b'9' => character - b'0' + 52,
-        b'+' | b'-' => 62,
-        b'/' | b'_' => 63,
-        _ => NO_SEXTET,
+    fn decode_digits(&self, digits: &[u8], bytes: &mut Vec<u8>) {
+        bytes.clear();
+        let mut pending = 0_u32;
+        let mut pending_bits = 0;
+        for digit in digits {
+            pending = (pending << self.bits) | self.values[*digit as usize] as u32;
+            pending_bits += self.bits;
+            if pending_bits >= 8 {
+                pending_bits -= 8;
+                bytes.push((pending >> pending_bits) as u8);
+            }
+        }
+    }
+
+    /// Adds the stretches that could spell a secret in what the digits at `start` decode to.
+    fn push_candidates(&self, decoded: &mut DecodedText, bytes: &[u8], start: usize, secrets: &SecretIndex) {
+        let min_bytes = secrets.min_length();
+        for span in secrets.candidates(bytes) {
+            if span.len() >= min_bytes {
+                for index in span {
+                    // A byte has its bits in two characters.
+                    let first = start + index * 8 / self.bits;
+                    decoded.push(bytes[index], first..first + 2);
+                }
+                // Separates the stretches: no UTF-8 has this byte.
+                decoded.push(0xff, start..start);
+            }
+        }
     }
 }

@@ -46,7 +46,7 @@ pub fn is_secret_field(name: &str, value: &str) -> bool {
 }
 
 /// The text with `replace(name, value)` in place of each secret field's value.
-pub(crate) fn replace_fields(text: &str, replace: &mut dyn FnMut(&str, &str) -> String) -> String {
+pub fn replace_fields(text: &str, replace: &mut dyn FnMut(&str, &str) -> String) -> String {
     let mut out = String::with_capacity(text.len());
     let mut done = 0;
     for SecretField { name, span } in secret_fields(text) {

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use super::candidates::SecretAlphabet;
+
 /// Shorter values are not searched for: they occur in any text.
 pub(super) const MIN_BYTES: usize = 4;
 /// Shorter values are only found as whole words: the password `test` is not in `latest`.
@@ -43,6 +45,7 @@ pub(super) struct SecretIndex {
     /// Bit n is set if a head has n bytes.
     head_lengths: u32,
     max_length: usize,
+    alphabet: SecretAlphabet,
     /// A Bloom filter of the secrets' first bytes, which spares most searches of the tree.
     filter: Vec<u64>,
     /// How many secrets the filter has, including removed ones.
@@ -58,7 +61,18 @@ impl SecretIndex {
         self.replacements.contains_key(key)
     }
 
-    pub(super) fn insert(&mut self, key: SecretKey, replacement: Arc<str>) {
+    /// Returns the key, unless the secret is known.
+    pub(super) fn insert_new(&mut self, secret: &[u8], replacement: Arc<str>) -> Option<SecretKey> {
+        let key = SecretKey::new(secret);
+        if self.contains(&key) {
+            return None;
+        }
+        self.alphabet.add(secret);
+        self.insert(key, replacement);
+        Some(key)
+    }
+
+    fn insert(&mut self, key: SecretKey, replacement: Arc<str>) {
         self.replacements.insert(key, replacement);
         self.head_lengths |= 1 << key.length.min(HEAD_BYTES);
         self.max_length = self.max_length.max(key.length);
@@ -80,12 +94,24 @@ impl SecretIndex {
             *self = other;
             return;
         }
+        self.alphabet.add_all_of(&other.alphabet);
         other.replacements.into_iter().for_each(|(key, replacement)| self.insert(key, replacement));
     }
 
     pub(super) fn append_new(&mut self, mut other: SecretIndex) {
         other.replacements.retain(|key, _| !self.contains(key));
         self.append(other);
+    }
+
+    /// No secret is shorter, and a shorter start of one is only looked for before a plain ellipsis.
+    pub(super) fn min_length(&self) -> usize {
+        const MAX_MIN_LENGTH: usize = 12;
+        MAX_MIN_LENGTH.min(self.head_lengths.trailing_zeros() as usize)
+    }
+
+    /// The stretches of `text` that could spell a secret, in any encoding.
+    pub(super) fn candidates(&self, text: &[u8]) -> Vec<Range<usize>> {
+        self.alphabet.candidates(text, self.min_length())
     }
 
     /// The secrets in `text`, which may overlap. A secret also counts if one of `ellipses` cuts it off.
@@ -100,6 +126,9 @@ impl SecretIndex {
         });
         let mut cuts = Vec::from_iter(cuts);
         cuts.sort_unstable();
+        if cuts.is_empty() && text.len() < self.min_length() {
+            return found;
+        }
         let has_short = (self.head_lengths.trailing_zeros() as usize) < MIN_BYTES_INSIDE_WORD;
         let mut at = 0;
         while at + MIN_BYTES <= text.len() {

@@ -50,10 +50,10 @@ pub fn register_token(token: &str) {
         return;
     }
     let values = items(token).into_iter().chain([token.to_string()]);
-    let keys = Vec::from_iter(values.flat_map(|value| spellings(&value)));
+    let spellings = Vec::from_iter(values.flat_map(|value| spellings(&value)));
     let mut registry = write();
     registry.has_declared = true;
-    keys.into_iter().for_each(|key| registry.add_token(key, KEPT_TOKENS));
+    spellings.iter().for_each(|spelling| registry.add_token(spelling, KEPT_TOKENS));
     if let Some(new_tokens) = &mut registry.new_tokens {
         new_tokens.push(token.to_string());
     }
@@ -99,12 +99,9 @@ pub fn credentials_in(command: &str) -> BTreeMap<String, String> {
 }
 
 impl SecretRegistry {
-    fn add_token(&mut self, key: SecretKey, kept: usize) {
+    fn add_token(&mut self, token: &str, kept: usize) {
         static REPLACEMENT: LazyLock<Arc<str>> = LazyLock::new(|| REDACTED.into());
-        if self.secrets.index.contains(&key) {
-            return;
-        }
-        self.secrets.index.insert(key, Arc::clone(&REPLACEMENT));
+        let Some(key) = self.secrets.index.insert_new(token.as_bytes(), Arc::clone(&REPLACEMENT)) else { return };
         if self.first_tokens < kept {
             self.first_tokens += 1;
             return;
@@ -134,7 +131,7 @@ mod tests {
     fn the_first_and_the_latest_tokens_are_kept() {
         let token = |number: usize| format!("a-head-that-all-tokens-share.{}.{number}.end", "x".repeat(number % 7));
         let mut registry = SecretRegistry::default();
-        (0..5000).for_each(|number| registry.add_token(SecretKey::new(token(number).as_bytes()), 1000));
+        (0..5000).for_each(|number| registry.add_token(&token(number), 1000));
         let known = (0..6000).filter(|number| registry.secrets.redact(&token(*number)) == REDACTED);
         assert!(known.eq((0..1000).chain(4000..5000)));
         assert_eq!(registry.secrets.index.len(), 2000);

@@ -1,9 +1,11 @@
 //! Replaces the secrets in a text, under several layers of encoding.
+//!
+//! The text is read once. Only the `candidates` that this pass finds are searched and decoded.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use super::decode::Encoding::{self, Backslash, Base64, Entity, Percent};
+use super::decode::Encoding::{self, Backslash, Base64, Entity, Hexadecimal, Percent};
 use super::index::{SecretIndex, SecretMatch};
 use super::{REDACTED, is_distinctive};
 
@@ -26,7 +28,7 @@ impl SecretSearch {
 
     /// For text from other programs. Three layers find Base64 in a URL in JSON.
     pub(super) const QUOTED_TEXT: SecretSearch = SecretSearch {
-        encodings: &[Backslash, Percent, Entity, Base64],
+        encodings: &[Backslash, Percent, Entity, Base64, Hexadecimal],
         layers: 3,
         ellipses: &["...", "…"],
         only_distinctive: false,
@@ -39,7 +41,16 @@ impl SecretSearch {
         if index.len() == 0 {
             return text.to_string();
         }
-        let mut found = self.find(index, text.as_bytes(), self.layers, &mut BTreeSet::new());
+        let mut found = Vec::new();
+        for candidate in index.candidates(text.as_bytes()) {
+            let start = candidate.start;
+            for it in self.find(index, &text.as_bytes()[candidate], self.layers, &mut BTreeSet::new()) {
+                found.push(SecretMatch { span: start + it.span.start..start + it.span.end, ..it });
+            }
+        }
+        if found.is_empty() {
+            return text.to_string();
+        }
         found.retain(|it| text.get(it.span.clone()).is_some() && !is_in_replacement(text, it));
         found.sort_by_key(|it| (it.span.start, Reverse(it.span.end)));
         let mut out = String::with_capacity(text.len());
@@ -69,7 +80,7 @@ impl SecretSearch {
         if layers == 0 {
             return found;
         }
-        for decoded in self.encodings.iter().filter_map(|encoding| encoding.decode(text)) {
+        for decoded in self.encodings.iter().filter_map(|encoding| encoding.decode(text, index)) {
             if seen.insert((layers, decoded.bytes.clone())) {
                 let inner = self.find(index, &decoded.bytes, layers - 1, seen);
                 let inner = inner.into_iter().map(|it| SecretMatch { span: decoded.source(&it.span), ..it });

@@ -73,6 +73,82 @@ fn a_variable_is_a_secret_by_its_name_and_its_value() {
 }
 
 #[test]
+fn a_random_word_of_a_variable_is_a_secret_unless_a_report_needs_it() {
+    const COMMIT: &str = "0f3a9c1e77b25d48e6a1c3f09b7d2e5a8c4f6b10";
+    let spelled = |text: &str| text.replace('*', "Xq7Lm2Vb9Tn4Rk8Wz3Hc6Pd1").replace('#', COMMIT);
+    let redacted = |assignments: &str| {
+        let pairs = assignments.lines().filter_map(|line| line.split_once('='));
+        let variables = Vec::from_iter(pairs.map(|(name, value)| (name.to_string(), spelled(value))));
+        let mut secrets = Secrets::default();
+        secrets.add_variables(&variables, "");
+        secrets.redact(&spelled(assignments))
+    };
+    // `*` and `#` stand for random words.
+    for secret in [
+        "SLACK_WEBHOOK_URL=https://hooks.slack.com/services/T024BE7LD/B08XK2M4Q/*",
+        "BUILD_HOOK=https://api.test/build_hooks/#",
+        "SENTRY_DSN=https://#@o1.ingest.sentry.io/7",
+        "OTEL_EXPORTER_OTLP_HEADERS=x-team=*,x-scope=Shop%20*",
+        "GH_PAT=#",
+        "CHAT_PATH=/web-hooks/*",
+        "BOT=123456:*",
+        "WALLET_SEED=#",
+        "API_HASH=*",
+        "DB_HOST=mysql://*@db",
+        "settings.file=a: 1, b: *",
+        "A=-Xmx1g -Dchat=* -Dhome=/tmp",
+    ] {
+        assert_eq!(redacted(secret), secret.replace(['*', '#'], REDACTED));
+    }
+    assert_eq!(redacted("A=wJa7rXUt/K7MDz9NG/bPxRf3CY+kq=="), "A=[redacted]==");
+    for public in [
+        "GITHUB_SHA=#\nARTIFACT=https://files.test/#/a.zip",
+        "CI_COMMIT_BEFORE=#",
+        "BUILD_SOURCEVERSION=#",
+        "APP=registry.test/shop@sha256:##",
+        "APP=registry.test/shop:main-#",
+        "FLAGS=--commit=#",
+        "PATH=/nix/store/*-python/bin:/usr/bin",
+        "WORKSPACE=/tmp/*\nJOB=*",
+        "BUS=unix:path=/tmp/dbus-*",
+        "CACHE_DIR=build/*",
+        "HOSTNAME=shop-7d9f8b6c5d-x2k4j",
+        "DB=ep-#.eu.example.com:5432",
+        "API=https://#.example.com/v1",
+        "SEED=0x9e3779b97f4a7c15",
+        "STARTED=1767225600008000000",
+        "JAVA_OPTS=-XX:+HeapDumpOnOutOfMemoryError -XX:MaxRAMPercentage=75",
+    ] {
+        assert_eq!(redacted(public), spelled(public));
+    }
+}
+
+#[test]
+fn only_the_long_words_and_the_escapes_of_a_log_are_searched() {
+    let mut secrets = Secrets::default();
+    secrets.add("Xq7Lm2Vb9Tn4Rk8Wz3Hc6Pd1", "*");
+    secrets.add("a space,a\"quote", "*");
+    let line = r#"{"level": "info", "msg": "request completed", "id": "0f3a9c1e77b25d48", "url": "/?q=caf%C3%A9&a=1"}"#;
+    let candidates = secrets.index.candidates(line.as_bytes()).into_iter().map(|span| &line[span]);
+    assert_eq!(Vec::from_iter(candidates), ["0f3a9c1e77b25d48", "caf%C3%A9&a"]);
+}
+
+#[test]
+fn a_secret_is_found_each_time_and_if_all_its_bytes_are_escaped() {
+    let secret = "Xq7Lm2Vb9Tn4";
+    let escapes: [fn(u8) -> String; 4] = [
+        |byte| format!("%{byte:02X}"),
+        |byte| format!("\\x{byte:02x}"),
+        |byte| format!("&#{byte};"),
+        |byte| format!("{byte:02X}"),
+    ];
+    for escape in escapes {
+        let spelling = String::from_iter(secret.bytes().map(escape));
+        assert_eq!(quoted(secret, &format!("a: {spelling}, b: {spelling}")), "a: *, b: *");
+    }
+}
+
+#[test]
 fn fields_with_secret_names_are_redacted_in_a_response() {
     // `@` stands for the secret.
     for response in [
@@ -113,22 +189,25 @@ fn it_does_not_matter_which_characters_a_program_escapes() {
 
 #[test]
 fn a_secret_is_found_under_any_three_encodings_at_any_alignment() {
-    let encodings: [fn(&str) -> String; 6] = [
+    let encodings: [fn(&str) -> String; 7] = [
         str::to_string,
         |text| Escape::Url.apply(text),
         |text| Escape::JsonString.apply(text),
         |text| Escape::Xml.apply(text),
         |text| STANDARD.encode(text),
         |text| URL_SAFE_NO_PAD.encode(text),
+        |text| hex::encode(text),
     ];
     // It looks encoded itself.
     let secret = r#"a%41\n&lt;"ü???>>>~~~ and a tail beyond the head"#;
-    for choice in 0..6 * 6 * 6 {
-        let layers = [choice % 6, choice / 6 % 6, choice / 36];
+    for choice in 0..7 * 7 * 7 {
+        let layers = [choice % 7, choice / 7 % 7, choice / 49];
         for prefix in ["", "u", "us"] {
             let text = layers.iter().fold(format!("{prefix}{secret}"), |text, layer| encodings[*layer](&text));
             let left = quoted(secret, &format!("/{prefix}{text}"));
-            assert!(left.contains('*') && left.len() < 22, "{layers:?}: {left}");
+            // Each layer of hexadecimal digits doubles the prefix.
+            let doublings = layers.iter().filter(|layer| **layer == 6).count();
+            assert!(left.contains('*') && left.len() < 22 << doublings, "{layers:?}: {left}");
         }
     }
     assert_eq!(quoted("test", &STANDARD.encode("me:test")), "bWU6*==");
