@@ -15,11 +15,12 @@
 //!
 //! [`tls`] reads the TLS settings of drivers, and [`log_scan`] finds crashes in the logs of nodes.
 //! [`memo`] caches results that every run of a search would otherwise compute again. [`outside`]
-//! deals with hosts that do not belong to the run.
+//! deals with hosts that do not belong to the run, and [`dotenv`] reads `.env` files.
 
 #![forbid(unsafe_code)]
 
 mod deployment;
+pub mod dotenv;
 mod driver;
 mod error;
 mod fixture;

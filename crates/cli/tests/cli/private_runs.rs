@@ -146,6 +146,29 @@ fn a_failure_that_was_found_with_a_secret_is_saved_without_it_and_repeats() {
 }
 
 #[test]
+#[ignore = "one at a time: cargo xtask test"]
+fn the_secrets_of_an_env_table_and_of_env_files_stay_out_of_runs_and_searches() {
+    const WEBHOOK: &str = "Xq7Lm2Vb9Tn4Rk8Wz3Hc6Pd1";
+    testkit::require!(virtual time);
+    testkit::require!(&["python3"]);
+    let bench = Bench::new();
+    fs::create_dir(bench.path("shop")).expect("a folder");
+    bench.write("shop/.env.local", &format!("CHAT=https://chat.test/{WEBHOOK}"));
+    bench.write("shop/server.py", &format!("import sys\nprint(open(sys.path[0] + '/.env.local').read())\n{SERVER}"));
+    let system = SYSTEM.replace("{port}\"", &format!("{{port}}\", env.DB_PASSWORD = '{SECRET}'"));
+    bench.write("shop/plan.toml", &format!("{system}{REGISTER}"));
+    for command in [&["run"][..], &["explore", "--times=1", "--jobs=1", "--minimize-for=0s"]] {
+        assert_no_leak(&bench, &bench.assize(&[command, &["shop/plan.toml"]].concat()).expect(1));
+        let mut grep = Command::new("grep");
+        grep.args(["-rhF", "--exclude-dir=nodes", "chat.test"]).arg(bench.path("runs"));
+        let quotes = CommandOutput::of(grep.output().expect("grep runs")).out;
+        assert!(quotes.contains("https://chat.test/[redacted]") && !quotes.contains(WEBHOOK));
+    }
+    run_with(&bench, &["run", "runs/explore/latest/failures/1.toml"], &[("ASSIZE_DB_PASSWORD", SECRET)]).expect(1);
+    assert!(read(&bench, "runs/latest/nodes/n1/log").contains(SECRET));
+}
+
+#[test]
 #[ignore = "wall clock: cargo xtask test"]
 fn fields_of_responses_with_secret_names_are_redacted() {
     testkit::require!(&["python3"]);

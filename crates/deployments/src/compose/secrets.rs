@@ -1,5 +1,6 @@
 //! Finds the secrets of a Compose project. A secret is the value of a variable with a name like
 //! `DB_PASSWORD`, or the password in a URL, if the project uses it and the files do not spell it out.
+//! So are the long random words of its variables and of its `.env` files.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -30,6 +31,24 @@ pub(crate) fn register(source: &ComposeSource, written: &str, config: &Value, st
         }
     }
     plan::secret::register(secrets);
+    register_undeclared(source, written, config);
+}
+
+/// A service may also read a `.env` file by itself, in its image or in a mounted folder.
+fn register_undeclared(source: &ComposeSource, written: &str, config: &Value) {
+    let mut variables = sut::dotenv::variables_at(source.folder());
+    for service in config["services"].as_object().into_iter().flat_map(|services| services.values()) {
+        let volumes = service["volumes"].as_array().into_iter().flatten();
+        let mounted =
+            volumes.filter_map(|volume| volume["source"].as_str().or_else(|| volume.as_str()?.split(':').next()));
+        let paths = mounted.chain(service["build"]["context"].as_str()).map(Path::new);
+        variables.extend(paths.filter(|path| path.is_absolute()).flat_map(sut::dotenv::variables_at));
+    }
+    variables.extend(environments(config));
+    variables.retain(|(_, value)| !written.contains(value));
+    let mut secrets = Secrets::default();
+    secrets.add_variables(&variables, written);
+    plan::secret::register_undeclared(secrets);
 }
 
 /// `PWD` and `DB_PASSWORD_FILE` are paths, but a key in Base64 may begin with a slash too.
@@ -116,7 +135,8 @@ mod tests {
             "DB=postgres://shop:fig-6666@db",
         ];
         write(".env", &lines.join("\r\n"));
-        write("app.env", "G_PW='grape$77' # a comment\nG_PW_FILE=/run/secrets/g\n");
+        write("app.env", "G_PW='grape$77' # a comment\nG_PW_FILE=/run/secrets/g\nH=Xq7Lm2Vb9Tn4Rk8W\n");
+        write(".env.local", "I=Gh5Jk8Lq2Wn7Rt4Yb9Vc");
         let environment = "{ALL: '${A_PW},${B_PW},${C_PW},${D_PW},${E_PW},${DB}', OPEN_PW: spelled-out}";
         write(
             "compose.yaml",
@@ -128,6 +148,7 @@ mod tests {
         for secret in ["apple#11", "ban\"ana 22", "chérry$33", "date-4444", "/Elder55+x", "fig-6666", "grape$77"] {
             assert_eq!(plan::secret::redact(secret), REDACTED);
         }
+        assert_eq!(plan::secret::redact("Xq7Lm2Vb9Tn4Rk8W Gh5Jk8Lq2Wn7Rt4Yb9Vc"), "[redacted] [redacted]");
         let public = "date spelled-out /run/secrets/g";
         assert_eq!(plan::secret::redact(public), public);
     }

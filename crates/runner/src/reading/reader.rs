@@ -110,7 +110,7 @@ impl Registry {
         if !is_virtual || has_own_commands {
             secrets::register_inherited(&plan.effective);
         }
-        secrets::register_written_variables(&plan.settings, &plan.name);
+        secrets::register_dotenv(source.name, &plan.settings, &plan.effective);
         if secrets::has_placeholder(&plan.settings, &["env"]) {
             // The run is checked by its stored plan, in which variables have no values.
             self.read_stored_plan(&plan.effective)?;

@@ -3,8 +3,9 @@
 //! [`plan::secret`] redacts each file as it is written. This module registers the secrets of a plan,
 //! and redacts the errors that the library returns. `late` handles secrets that appear during a run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
+use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, OnceLock};
 
 use plan::secret::{Secrets, redact};
@@ -58,21 +59,38 @@ pub(crate) fn register(document: &mut Document) {
 
 /// Registers the secrets in our environment, which the programs of a run inherit.
 pub(crate) fn register_inherited(plan_text: &str) {
+    register_variables(&Vec::from_iter(inherited_variables()), plan_text);
+}
+
+/// Registers the secrets of the `.env` files that the programs of a run may read by themselves.
+pub(crate) fn register_dotenv(plan_file: &str, settings: &EffectivePlan, plan_text: &str) {
+    let places = dotenv_places(plan_file, settings);
+    register_variables(&Vec::from_iter(places.iter().flat_map(|place| sut::dotenv::variables_at(place))), plan_text);
+}
+
+fn register_variables(variables: &[(String, String)], plan_text: &str) {
     let mut secrets = Secrets::default();
-    inherited_variables().iter().for_each(|(name, value)| secrets.add_variable(name, value, plan_text));
+    secrets.add_variables(variables, plan_text);
     plan::secret::register_undeclared(secrets);
 }
 
-/// Registers the secrets that are written out in the `env` tables of a plan. The stored plan keeps
-/// them, so that it runs like the user's file.
-pub(crate) fn register_written_variables(settings: &EffectivePlan, plan_name: &str) {
-    let mut secrets = Secrets::default();
-    for (setting, value) in settings.texts().iter().filter(|(_, value)| !value.contains('{')) {
-        if let Some((_, name)) = setting.split_once(".env.") {
-            secrets.add_variable(name, value, plan_name);
-        }
+/// The current folder, that of the plan, and the paths that `[system]` mentions, with the folders of its
+/// files. Only the last remain of a project when a search runs its stored plans.
+fn dotenv_places(plan_file: &str, settings: &EffectivePlan) -> BTreeSet<PathBuf> {
+    const SYSTEM_FOLDERS: [&str; 6] = ["/bin", "/dev", "/proc", "/sbin", "/usr/bin", "/usr/sbin"];
+    let mut texts = settings.texts();
+    texts.retain(|(setting, _)| setting.starts_with("system.") && !setting.contains(".files."));
+    // A quoted path may have spaces.
+    let quoted = texts.iter().flat_map(|(_, text)| text.split(['\'', '"']));
+    let words = quoted.clone().flat_map(|text| text.split([' ', '\n', '=', ';', ':']));
+    let mut places = BTreeSet::new();
+    for path in BTreeSet::from_iter(quoted.chain(words).chain([".", plan_file])).into_iter().map(Path::new) {
+        let Ok(metadata) = path.metadata() else { continue };
+        places.extend(path.parent().filter(|_| metadata.is_file()).map(Path::to_path_buf));
+        places.insert(path.into());
     }
-    plan::secret::register_undeclared(secrets);
+    places.retain(|place| !SYSTEM_FOLDERS.iter().any(|folder| place.starts_with(folder)));
+    places
 }
 
 fn inherited_variables() -> BTreeMap<String, String> {

@@ -5,10 +5,11 @@ use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, BufWriter, Write};
 use std::path::Path;
 
-use plan::secret::redact_file;
+use plan::secret::{any_declared, redact_file};
 
 use super::{has_placeholder, stored_settings};
 use crate::run_folder::folder::{Folder, node_logs};
+use crate::run_folder::output_line::OutputLine;
 
 /// Whether a run of this stored plan may get secrets from its system. One that cannot be parsed may.
 pub fn may_learn_secrets(plan: &str) -> bool {
@@ -38,6 +39,10 @@ pub(crate) fn redact_folder(folder: &Folder) -> io::Result<()> {
     let entries = Vec::from_iter(folders.iter().flat_map(fs::read_dir).flatten().flatten());
     for entry in entries.iter().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file())) {
         let file = entry.path();
+        // The nodes' output is the largest file, and was redacted line by line with the same secrets.
+        if entry.file_name() == OutputLine::FILE && !any_declared() {
+            continue;
+        }
         let delimiter = match file.extension().and_then(|extension| extension.to_str()) {
             Some("jsonl" | "log" | "txt") => b'\n',
             // JSON has no zero byte, so it is read whole.

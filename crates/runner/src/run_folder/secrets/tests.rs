@@ -1,6 +1,6 @@
-//! Tests which stored plans count as having secrets.
+//! Tests which stored plans count as having secrets, and where their `.env` files are looked for.
 
-use super::{has_secrets, may_learn_secrets};
+use super::{dotenv_places, has_secrets, may_learn_secrets, stored_settings};
 
 #[test]
 fn settings_bring_secrets_however_they_are_spelled() {
@@ -42,4 +42,17 @@ fn comments_and_names_bring_no_secrets() {
 fn a_damaged_plan_may_have_secrets() {
     assert!(has_secrets("[system"));
     assert!(may_learn_secrets("[system"));
+}
+
+#[test]
+fn env_files_are_looked_for_beside_the_plan_and_its_programs() {
+    let root = tempfile::tempdir().unwrap();
+    let [plan, program] = ["tests/plan.toml", "my shop/app.py"].map(|file| root.path().join(file));
+    for file in [&plan, &program] {
+        std::fs::create_dir(file.parent().unwrap()).unwrap();
+        std::fs::write(file, "").unwrap();
+    }
+    let settings = stored_settings(&format!("system.start = \"/bin/sh '{}'\"", program.display())).unwrap();
+    let places = Vec::from_iter(dotenv_places(plan.to_str().unwrap(), &settings).into_iter().filter(|it| it.is_dir()));
+    assert_eq!(places, [root.path().join("my shop"), root.path().join("tests"), ".".into()]);
 }
