@@ -1,14 +1,15 @@
 //! Replaces the credentials of requests by `{env.NAME}`.
 //!
 //! A credential is recognised as a header, parameter, field or XML element with a secret name, as
-//! basic auth, or as a JSON Web Token. Its value is then replaced everywhere else too, unless it is
-//! a plain word: the password `admin` must not change `/admin/`.
+//! basic auth, as a JSON Web Token, or as the secret part of a webhook's path. Its value is then
+//! replaced everywhere else too, unless it is a plain word: the password `admin` must not change
+//! `/admin/`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use base64::Engine;
-use plan::secret::Secrets;
+use plan::secret::{Secrets, random_words};
 use regex::{Captures, Regex};
 
 use crate::request::{
@@ -71,6 +72,31 @@ fn holds_credential(name: &str, value: &str) -> bool {
 fn is_key(value: &str) -> bool {
     let is_word = value.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
     is_word && value.len() >= 20 && value.bytes().filter(u8::is_ascii_digit).count() >= 3
+}
+
+/// The credentials in the headers of a request, and in texts such as its query and its body.
+pub(crate) fn named_credentials<'h>(headers: impl Iterator<Item = (&'h str, &'h str)>, texts: &[&str]) -> Vec<String> {
+    let mut credentials = Credentials::default();
+    let mut of_basic_auth = Vec::new();
+    for (name, value) in headers {
+        of_basic_auth
+            .extend(basic_auth(value).map(|(user, password)| if password.is_empty() { user } else { password }));
+        credentials.header(name, &mut literal(value), 0);
+    }
+    texts.iter().for_each(|text| drop(credentials.document(&literal(text), 0)));
+    credentials.variables.into_iter().map(|variable| variable.value).chain(of_basic_auth).collect()
+}
+
+/// Whether a random word in a request's path is a credential and not an id, given the URL before it.
+fn is_secret_in_path(before: &str, word: &str, is_end_of_post: bool) -> bool {
+    /// Ids that mix the cases are mostly shorter, or have a prefix like `cus_`.
+    const MIN_UNEXPLAINED_BYTES: usize = 24;
+    let before = before.to_lowercase();
+    let previous = before.trim_end_matches('/').rsplit('/').next().unwrap_or_default();
+    let is_of_telegram = previous.starts_with("bot") && previous.ends_with(':');
+    let has_both_cases = word.contains(char::is_uppercase) && word.contains(char::is_lowercase);
+    let is_like_key = has_both_cases && word.len() >= MIN_UNEXPLAINED_BYTES && !word.contains('_');
+    before.contains("hook") || is_of_telegram || previous == "key" || (is_end_of_post && is_like_key)
 }
 
 /// The variables of a plan.
@@ -164,11 +190,27 @@ impl Credentials {
         }
         request.headers.iter_mut().for_each(|(name, value)| self.header(name, value, line));
         request.target = self.parameters(&request.target, line);
+        self.webhook_path(request);
         match &mut request.body {
             Body::None | Body::File(_) => {}
             Body::Text(text) => *text = self.document(text, line),
             Body::Form(fields) => fields.iter_mut().for_each(|(name, value)| self.field(name, value, line)),
             Body::Multipart(parts) => parts.iter_mut().for_each(|part| self.field(&part.name, &mut part.text, line)),
+        }
+    }
+
+    fn webhook_path(&mut self, request: &mut HttpRequest) {
+        const MIN_SECRET_BYTES: usize = 16;
+        let target = request.target.clone();
+        let path = target.split('?').next().unwrap_or_default();
+        for span in random_words(path, MIN_SECRET_BYTES).into_iter().rev() {
+            let before = &path[..span.start];
+            let is_in_placeholder = before.rfind('{') > before.rfind('}');
+            let is_end_of_post = request.method == "POST" && span.end == path.len();
+            let word = &path[span.clone()];
+            if !is_in_placeholder && is_secret_in_path(&format!("{}{before}", request.origin), word, is_end_of_post) {
+                request.target.replace_range(span, &self.variable("webhook_secret", word, request.line));
+            }
         }
     }
 

@@ -685,6 +685,24 @@ fn credentials_in_less_usual_places_are_found() {
 }
 
 #[test]
+fn the_secret_of_a_webhook_becomes_a_variable_and_an_id_stays() {
+    let imported =
+        |url: &str| plan("t", &format!("curl -d a=1 https://{}", url.replace('*', "Xq7Lm2Vb9Tn4Rk8Wz3Hc6Pd1")));
+    for url in [
+        "hooks.slack.com/services/T024BE7LD/B08XK2M4Q/*",
+        "discord.com/api/webhooks/1234567890/*/github",
+        "api.telegram.org/bot123456:*/sendMessage",
+        "maker.test/trigger/order/with/key/*/json",
+        "chat.test/services/*",
+    ] {
+        assert!(imported(url).contains("{env.WEBHOOK_SECRET}") && !imported(url).contains("Xq7"), "{}", imported(url));
+    }
+    for url in ["a.test/files/*/comments", "a.test/customers/cus_*", "a.test/a/6ba7b810-9dad-11d1-80b4-00c04fd430c8"] {
+        assert!(!imported(url).contains("{env."), "{}", imported(url));
+    }
+}
+
+#[test]
 fn a_credential_changes_no_placeholder_and_no_name() {
     assert!(plan("t", "curl h.test -d 'token=abc123&b={abc123}'").contains("TOKEN right inside braces"));
     let plan = plan("t", "curl h.test/api_token -u me:api_token -H 'X-Api-Key: API_KEY' -d key2_secret=KEY2_SECRET");

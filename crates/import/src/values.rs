@@ -6,7 +6,9 @@
 //! - `shape`: what a value looks like. `names`: what the name of its field says.
 //! - `parts`: the values inside a URL or a longer text, each with the [`ValueContext`] in which it stands.
 //! - `typed`: which values a user has made up, and where a later request means such a value.
+//! - `mask`: made-up words in place of the random ones of an outgoing call.
 
+mod mask;
 mod names;
 mod parts;
 mod shape;
@@ -14,6 +16,7 @@ mod shape;
 mod tests;
 mod typed;
 
+pub use mask::{maskable_words, masked, masked_word, of_same_form, replace_random_words};
 pub(crate) use names::kind_of;
 pub use names::{is_id, may_have_values, names_account, names_choice, names_person, noun};
 pub use parts::{

@@ -17,12 +17,13 @@ use std::sync::{Arc, Mutex, OnceLock};
 use base::thread::lock;
 use import::RecordedExchange;
 use import::recorder::{Greeting, HttpTap};
-use import::values::path_shape;
+use import::values::{maskable_words, path_shape};
+use plan::secret::register_token;
 use sut::outside::{
     AllowedHosts, MAX_STAND_IN_HOSTS, OutsideProxy, StandIn, StandInReply, StandInSession, UnansweredCall,
 };
 
-use self::matching::CallMatcher;
+use self::matching::{CallMatcher, recorded_forms};
 use self::reply::ReplyWriter;
 use super::analysis::source::RecordedStep;
 
@@ -88,7 +89,9 @@ impl RecordedHosts {
         if let Some(first) = key.as_ref().and_then(|key| state.first_replies.get(key)) {
             return StandInReply { closes, ..first.clone() };
         }
-        let Some(index) = state.matcher.find(calls, &live) else {
+        let found = state.matcher.find(calls, &live);
+        register_secrets(&live, found.map(|index| &calls[index]));
+        let Some(index) = found else {
             state.note_unanswered(name, NOT_RECORDED);
             return StandInReply { bytes: NO_REPLY.into(), closes, ..StandInReply::default() };
         };
@@ -126,6 +129,17 @@ impl HostState {
     fn note_unanswered(&mut self, name: String, reason: &'static str) {
         if self.unanswered.len() < MAX_UNANSWERED {
             self.unanswered.insert(UnansweredCall { name, reason });
+        }
+    }
+}
+
+/// The recording lacks the credentials of a call, so a run learns them here. A random word of the URL may be one if it
+/// is the same as in the recording, or if the call was not recorded.
+fn register_secrets(live: &RecordedStep, recorded: Option<&RecordedStep>) {
+    live.request.secrets(&BTreeSet::new()).iter().for_each(|secret| register_token(&secret.value));
+    for word in maskable_words(&live.request.target) {
+        if recorded.is_none_or(|call| recorded_forms(word).iter().any(|form| call.request.target.contains(form))) {
+            register_token(word);
         }
     }
 }

@@ -88,7 +88,7 @@ fn a_double_charge_is_found_and_an_idempotency_key_passes() {
     shop.search(&["--until-invalid"]).expect(1).says(&["1 of 1 recorded writes replay"]).says(&DOUBLE_CHARGE);
 
     let saved = shop.read("runs/explore/latest/failures/1.toml");
-    assert!(shop.read("visit.har").contains("sk_test_") && !saved.contains("4eC39HqLyjWD"), "{saved}");
+    assert!(!shop.read("visit.har").contains("4eC39HqLyjWD") && !saved.contains("4eC39HqLyjWD"), "{saved}");
     shop.bench.write("saved.toml", &saved);
     std::fs::rename(shop.bench.path("visit.har"), shop.bench.path("moved.har")).unwrap();
     shop.assize(&[&["run", "saved.toml"]]).expect(1);

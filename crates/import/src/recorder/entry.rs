@@ -127,6 +127,6 @@ fn cookies<'a>(cookies: impl Iterator<Item = &'a str>) -> Value {
     pairs(cookies.filter_map(|cookie| cookie.trim().split_once('=')))
 }
 
-fn pairs<T: AsRef<str>>(pairs: impl Iterator<Item = (T, T)>) -> Value {
+pub(super) fn pairs<T: AsRef<str>>(pairs: impl Iterator<Item = (T, T)>) -> Value {
     pairs.map(|(name, value)| json!({ "name": name.as_ref(), "value": value.as_ref() })).collect()
 }

@@ -9,6 +9,7 @@ use base::thread::lock;
 use serde_json::Value;
 
 use crate::OUTGOING_KEY;
+use crate::recorder::credentials::{OutgoingCleaner, has_credentials};
 use crate::recorder::entry::{har_entry, unread_entry};
 use crate::recorder::har_file::HarFile;
 use crate::recorder::tap::{MAX_BODY_BYTES, TappedExchange};
@@ -52,7 +53,13 @@ struct RecordingState {
     unread: BTreeSet<(&'static str, String)>,
     /// Their entries, and those of outgoing calls, wait for the first request, so that they alone make no file.
     waiting: Vec<Value>,
+    cleaner: OutgoingCleaner,
+    /// `None` once it has been called.
+    before_credentials: Option<CredentialsHook>,
 }
+
+/// Returns a warning, if it has one.
+type CredentialsHook = Box<dyn FnOnce() -> Option<String> + Send>;
 
 impl Recording {
     /// A recording that stops before it exceeds `max_bytes`. Its first entry creates the file.
@@ -63,6 +70,11 @@ impl Recording {
         let file = Some(HarFile::create(path)?);
         let state = RecordingState { file, max_bytes, ..RecordingState::default() };
         Ok(Recording(Arc::new(Mutex::new(state))))
+    }
+
+    /// Calls `protect` before the first password, cookie or token is written. It may return a warning.
+    pub fn before_credentials(&self, protect: impl FnOnce() -> Option<String> + Send + 'static) {
+        lock(&self.0).before_credentials = Some(Box::new(protect));
     }
 
     /// What it holds so far.
@@ -93,12 +105,16 @@ impl Recording {
         let mut state = lock(&self.0);
         let mut entry = har_entry(exchange, if route.has_tls { "https" } else { "http" });
         if route.is_outgoing {
+            state.cleaner.clean(&mut entry);
             entry[OUTGOING_KEY] = true.into();
             state.counts.outgoing_calls += usize::from(state.file.is_some());
             state.waiting.push(entry);
         } else {
             entry["_service"] = route.service.as_str().into();
             entry["connection"] = route.client_port.to_string().into();
+            if let Some(protect) = state.before_credentials.take_if(|_| has_credentials(&entry)) {
+                state.warnings.extend(protect());
+            }
             if state.append(&entry) {
                 state.count(exchange);
             }

@@ -1,6 +1,7 @@
 use serde_json::Value;
 
 use crate::recorder::Recording;
+use crate::recorder::credentials::{OutgoingCleaner, has_credentials};
 use crate::recorder::entry::har_entry;
 use crate::recorder::tap::{HttpTap, TappedExchange};
 
@@ -86,4 +87,69 @@ fn the_file_says_whether_it_was_cut_short() {
         let har: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
         assert_eq!([recording.is_cut_short(), har["log"]["_cutShort"] == true], [is_cut_short; 2]);
     }
+}
+
+/// Each message is its first line and headers, `;;`, and its body.
+fn entry(request: &str, response: &str) -> Value {
+    let message = |first: &str, text: &str| {
+        let (head, body) = text.split_once(";;").unwrap_or((text, ""));
+        format!("{first}{head}\nContent-Length: {}\n\n{body}", body.len())
+    };
+    let (target, rest) = request.split_at(request.find(['\n', ';']).unwrap_or(request.len()));
+    let request = message(&format!("POST {target} HTTP/1.1\nHost: pay.test"), rest);
+    har_entry(&exchanges(&format!("{request}|{}", message("HTTP/1.1 200 OK", response)), 1000)[0], "https")
+}
+
+#[test]
+fn an_outgoing_call_keeps_no_credential_wherever_it_stands() {
+    const KEY: &str = "Xq7Lm2Vb9Tn4Rk8W";
+    plan::secret::register_token("known-from-a-file");
+    for (request, response) in [
+        ("/\nAuthorization: Bearer KEY\nX-Team: sesame\nCookie: a=sesame", ""),
+        ("/services/KEY", ";;no such hook: KEY"),
+        ("/known-from-a-file?a=known-from-a-file;;known-from-a-file", ";;known-from-a-file"),
+        ("/?a=%2FKEY&password=sesame", ""),
+        (r#"/;;{"routing_key": "KEY", "user": {"password": "sesame"}}"#, r#";;{"id": "a_KEY"}"#),
+        ("/;;grant_type=client_credentials&client_secret=sesame", r#";;{"access_token": "KEY", "pin": "sesame1"}"#),
+        ("/;;<login><password>sesame</password></login>", ""),
+        ("/", "\nSet-Cookie: a=sesame\nX-Auth-Token: sesame\nLocation: /KEY;;<a href='https://a.test/KEY'>"),
+        ("/", r#";;{"id": "KEY"}"#),
+    ] {
+        let key = if response.contains("a_KEY") { format!("a_{KEY}") } else { KEY.into() };
+        let mut entry = entry(&request.replace("KEY", &key), &response.replace("KEY", KEY));
+        OutgoingCleaner::default().clean(&mut entry);
+        let text = entry.to_string();
+        assert!([KEY, "sesame", "known-from"].iter().all(|secret| !text.contains(secret)), "{text}");
+    }
+}
+
+#[test]
+fn an_outgoing_call_keeps_what_the_stand_in_needs() {
+    let charge = r#"{"id":"ch_3Nq8ZtLk2a9X","amount":4100,"status":"paid","url":"https://b-0f3a9c1e77b2.test/a"}"#;
+    let mut cleaner = OutgoingCleaner::default();
+    let mut first = entry("/v1/admin?password=admin\nContent-Type: a/b;;amount=4100", &format!(";;{charge}"));
+    let mut second = entry("/v1/charges/ch_3Nq8ZtLk2a9X", "");
+    [&mut first, &mut second].into_iter().for_each(|entry| cleaner.clean(entry));
+    assert_eq!(first["request"]["url"], "https://pay.test/v1/admin?password=999000999");
+    assert_eq!(first["request"]["postData"], serde_json::json!({ "mimeType": "a/b", "text": "amount=4100" }));
+    assert_eq!(first["response"]["content"]["text"], charge);
+    assert_eq!(second["request"]["url"], "https://pay.test/v1/charges/ch_3Nq8ZtLk2a9X");
+}
+
+#[test]
+fn the_credentials_of_a_client_are_noticed() {
+    for (request, response) in [
+        ("/;;user=ann&password=a", ""),
+        (r#"/;;{"pin": 1234}"#, ""),
+        ("/\nAuthorization: Basic YTpi", ""),
+        ("/\nCookie: a=b", ""),
+        ("/confirm/Xq7Lm2Vb9Tn4Rk8W", ""),
+        ("/;;number=4242424242424242", ""),
+        ("/", "\nSet-Cookie: a=b"),
+        ("/", r#";;{"token": "Zq81xK4vB7"}"#),
+        ("/", ";;<input type='password' name='word'>"),
+    ] {
+        assert!(has_credentials(&entry(request, response)), "{request} {response}");
+    }
+    assert!(!has_credentials(&entry(r#"/orders?page=2;;{"item": "mug"}"#, r#";;{"id": 7}"#)));
 }

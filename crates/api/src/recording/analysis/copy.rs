@@ -1,22 +1,24 @@
 //! The copy of a recording in a saved failure. It has no secret, and needs no other file.
 //!
 //! - `secrets` finds the secrets, and decides which of them a replay needs.
+//! - `outgoing` finds the words of outgoing calls that may be secrets.
 //! - `stand_ins` replaces them.
 //! - `text` writes and reads the copy.
 
 use std::collections::BTreeSet;
 
 use import::RecordedExchange;
+use import::recorder::is_kept_header;
 use import::values::bare_path;
 use serde::{Deserialize, Serialize};
 
 use self::secrets::RecordedSecret;
 use self::stand_ins::StandIns;
-pub(crate) use self::stand_ins::of_same_form;
 use super::origins::{host_of, is_local};
 use super::source::{RecordedFiles, Recording};
 use crate::engine::file::recording::RecordingFile;
 
+mod outgoing;
 mod secrets;
 mod stand_ins;
 #[cfg(test)]
@@ -60,6 +62,11 @@ impl RecordingCopy {
         for secret in secrets::find(&Recording::of_outgoing_calls(&recording)) {
             if secret.is_named() && !stand_ins.has(&secret.value) {
                 stand_ins.add_made_up(&secret.value, &secret.fields);
+            }
+        }
+        for (word, made_up) in outgoing::made_up_words(&recording) {
+            if !stand_ins.has(&word) {
+                stand_ins.add(&word, &BTreeSet::new(), &made_up);
             }
         }
         let own_host = recording.steps.first().map_or("", |step| step.host());
@@ -126,8 +133,7 @@ impl SecretVariable {
 /// the stand-in needs no credentials, whatever their headers are called.
 fn remove_contents(exchange: &mut RecordedExchange) {
     if exchange.is_outgoing {
-        const KEPT: [&str; 3] = ["content-type", "soapaction", "x-amz-target"];
-        exchange.headers.retain(|(name, _)| KEPT.iter().any(|kept| name.eq_ignore_ascii_case(kept)));
+        exchange.headers.retain(|(name, _)| is_kept_header(name) && !name.eq_ignore_ascii_case("host"));
         exchange.cookies.clear();
         return;
     }

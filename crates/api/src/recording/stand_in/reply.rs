@@ -5,11 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use base::Seed;
-use import::values::{ValueContext, is_date, is_id, is_uuid, is_variable, may_be_token};
+use import::values::{ValueContext, is_date, is_id, is_uuid, is_variable, may_be_token, of_same_form};
 use serde_json::Value;
 
 use super::remember;
-use crate::recording::analysis::copy::of_same_form;
 use crate::recording::analysis::correlation::LiveValues;
 use crate::recording::analysis::request::RecordedRequest;
 use crate::recording::analysis::source::RecordedStep;

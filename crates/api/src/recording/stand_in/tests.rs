@@ -111,3 +111,24 @@ fn short_ids_never_repeat() {
     let replies = [2, 3].map(|quantity| call(&hosts, "POST /orders", "", &format!("quantity={quantity}")));
     assert_eq!(replies, [json!({"id": 10_000_001, "quantity": 2}), json!({"id": 10_000_002, "quantity": 3})]);
 }
+
+#[test]
+fn a_call_is_matched_although_its_random_words_were_replaced() {
+    use import::values::masked;
+    // The last has neither digits nor capitals, so it is a part of the call's name.
+    let lines = ["POST /prices/Xq7Lm2Vb9Tn4Rk8W", "POST /prices/Gh5Jk8Lq2Wn7Rt4Y", "POST /hook/qzxwvkrjtplmnbgh"];
+    for stored in [lines.map(masked), lines.map(|line| masked(&masked(line)))] {
+        let hosts = recorded(&[0, 1, 2].map(|n| (&*stored[n], "", json!({ "n": n }))));
+        for n in [1, 0, 2] {
+            assert_eq!(call(&hosts, lines[n], "", "")["n"], n);
+        }
+    }
+    assert_eq!(plan::secret::redact(lines[2]), "POST /hook/[redacted]");
+}
+
+#[test]
+fn a_segment_that_had_a_plain_secret_matches_any() {
+    let hosts = recorded(&[("POST /topics/999000999/send", "", json!({ "ok": true }))]);
+    assert_eq!(call(&hosts, "POST /topics/open-sesame/send", "", "")["ok"], true);
+    assert_eq!(call(&hosts, "POST /topics/open-sesame/close", "", ""), "501");
+}

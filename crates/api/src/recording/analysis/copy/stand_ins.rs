@@ -9,6 +9,7 @@ use base::Seed;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use import::RecordedExchange;
+use import::values::of_same_form;
 use plan::secret::{Secrets, is_card_number, is_distinctive};
 
 use crate::recording::analysis::request::RecordedRequest;
@@ -117,6 +118,8 @@ impl StandIns {
         }
         exchange.body = match String::from_utf8(request.body) {
             Ok(text) => xml.unwrap_or_else(|| self.edit_text(&text)).into_bytes(),
+            // The stand-in cannot compare it, and nothing can find its secrets.
+            Err(_) if exchange.is_outgoing => Vec::new(),
             Err(binary) => binary.into_bytes(),
         };
         for (name, value) in &mut exchange.cookies {
@@ -145,20 +148,6 @@ impl StandIns {
     fn edit_text(&self, text: &str) -> String {
         self.distinctive.redact(text)
     }
-}
-
-/// A random text with the same kind of character in each place.
-pub(crate) fn of_same_form(text: &str, rng: &mut base::Rng) -> String {
-    let is_hexadecimal = text.chars().all(|it| it.is_ascii_hexdigit() || it == '-');
-    let letters = if is_hexadecimal { 6 } else { 26 };
-    let mut draw = |first: u8, count: u64| char::from(first + rng.below(count) as u8);
-    let replace = |it: char| match it {
-        _ if it.is_numeric() => draw(b'1', 9),
-        _ if it.is_uppercase() => draw(b'A', letters),
-        _ if it.is_alphabetic() => draw(b'a', letters),
-        _ => it,
-    };
-    text.chars().map(replace).collect()
 }
 
 fn is_in_request(exchange: &RecordedExchange, value: &str) -> bool {

@@ -128,3 +128,23 @@ fn a_recorded_page_has_no_placeholder_of_a_plan() {
     assert_eq!(plan::template::placeholders(&saved(&steps)).count(), 0);
     assert_eq!(restored(&steps).steps[0].response.text, "{env.HOME} \\{current_dir}");
 }
+
+#[test]
+fn only_the_random_words_that_the_visit_has_sent_stay_in_an_outgoing_call() {
+    const SECRETS: [&str; 4] = ["Xq7Lm2Vb9Tn4Rk8W", "0f3a9c1e77b25d48", "Gh5Jk8Lq2Wn7Rt4Y", "Zq81xK4vB7mP3c"];
+    let [hook, key, link, shown] = SECRETS;
+    let (mut files, learnt) = recorded(&[&format!("POST /buy | cart=TOKEN | <a href='https://pay.test/r/{shown}'>")]);
+    files.files[0].push(RecordedExchange {
+        method: "POST".into(),
+        origin: "https://pay.test".into(),
+        target: format!("/services/{hook}"),
+        body: format!(r#"{{"routing_key":"{key}","cart":"{TOKEN}"}}"#).into(),
+        content: format!(r#"{{"url":"https:\/\/pay.test\/{link}","r":"{}"}}"#, import::values::masked(shown)),
+        is_foreign: true,
+        is_outgoing: true,
+        ..RecordedExchange::default()
+    });
+    let text = RecordingCopy::new(files, &learnt).to_text();
+    assert!(SECRETS.iter().all(|secret| !text.contains(secret)), "{text}");
+    assert_eq!(text.matches(TOKEN).count(), 2, "{text}");
+}
