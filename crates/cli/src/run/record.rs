@@ -19,6 +19,7 @@ use crate::exit::{CliResult, Exit, stop_on_signals, unwritable, usage};
 use crate::test_command::{TEST_NAME, plan_for, shell_line};
 
 mod destination;
+mod git;
 mod ports;
 mod session;
 
@@ -53,6 +54,8 @@ pub fn record(
     let destination = RecordingDestination::new(har, &options.runs)?;
     let draft = destination.draft();
     let recording = Recording::create(draft, import::MAX_INPUT_BYTES).map_err(|error| unwritable(draft, error))?;
+    let named_file = har.to_path_buf();
+    recording.before_credentials(move || git::ignore(&named_file));
     let command = (!words.is_empty()).then(|| ForegroundCommand::new(words, TEST_NAME, options));
     command.iter().try_for_each(|command| command.check(&plan))?;
     let url = ports.main_url();
@@ -73,7 +76,8 @@ pub fn record(
     if counts.requests > 0 {
         let earlier = destination.finish(is_complete)?.map(|note| note + "\n").unwrap_or_default();
         let recorded = format!(
-            "{earlier}recorded {} in {}\nit holds the passwords and cookies that were sent, so only you can read it",
+            "{earlier}recorded {} in {}\n\
+             only you can read it, and Git ignores it if it holds a password, a cookie or a token",
             describe(counts),
             file.display()
         );

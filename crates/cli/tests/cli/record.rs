@@ -45,6 +45,38 @@ fn the_requests_of_a_command_end_up_only_in_a_private_file() {
 
 #[test]
 #[ignore = "needs python3: cargo xtask test"]
+fn a_later_repository_ignores_the_recordings_with_passwords_even_after_a_kill() {
+    testkit::require!(&["python3", "git"]);
+    let bench = bench_with_old_recording();
+    let record =
+        |file: &str, script: &str| bench.assize(&["run", "plan.toml", "--record", file, "--", "sh", "-c", script]);
+    record("visit.har", "python3 record.py {addr}").expect(0);
+    record(
+        "plain.har",
+        "python3 -c 'import http.client as c; c.HTTPConnection(\"{addr}\").request(\"GET\", \"/\")'; sleep 1",
+    )
+    .expect(0);
+    let waits =
+        ["run", "plan.toml", "--record=killed.har", "--", "sh", "-c", "python3 record.py {addr}; echo sent; cat"];
+    let mut assize = bench.command(&waits).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
+    let has_sent =
+        BufReader::new(assize.stdout.take().expect("piped")).lines().map_while(Result::ok).any(|it| it == "sent");
+    assize.kill().and_then(|()| assize.wait()).expect("our child");
+    bench.assize(&["clean"]).expect(0);
+    assert!(has_sent && bench.path("killed.har").exists());
+
+    let git = |arguments: &[&str]| {
+        CommandOutput::of(Command::new("git").args(arguments).current_dir(bench.path("")).output().expect("git runs"))
+    };
+    git(&["init", "--quiet"]).expect(0);
+    git(&["add", "--all"]).expect(0);
+    assert_eq!(git(&["ls-files", "*.har"]).out, "plain.har\n");
+    git(&["add", "--force", "visit.har"]).expect(0);
+    record("visit.har", "python3 record.py {addr}").expect(0).says(&["Git tracks visit.har"]);
+}
+
+#[test]
+#[ignore = "needs python3: cargo xtask test"]
 fn ctrl_c_is_the_normal_end_of_a_recording() {
     testkit::require!(&["python3"]);
     let bench = bench_with_old_recording();
