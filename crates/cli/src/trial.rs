@@ -33,7 +33,7 @@ pub fn command(plan: &str, set: &[Setting], runs: &Path) -> CliResult {
     let (name, text) = crate::run::plan_text(plan)?;
     let parsed = run::read_plan(&PlanSource { name: &name, text: &text, set, seed: None }).map_err(RunError::Plan)?;
     if parsed.backend.name == "simulated" {
-        return Err(Exit::Usage.error("simulated nodes exchange no bytes; add `--set testbed=loopback`"));
+        return Err(Exit::Usage.error("simulated nodes exchange no bytes; add `--set testbed=auto`"));
     }
     let _names = parsed.system.use_node_names();
     let nodes = NodeId::all(parsed.system.info().serving_nodes()).map(|node| node.to_string());

@@ -47,7 +47,7 @@ mod yaml;
 pub use attributes::{UnmodelledAttributes, attribute_reference};
 pub use build_context::{exclude_runs_from_build, is_surely_ignored};
 pub use builds::ImageBuild;
-pub use copies::{holds_runs, paths_to_copy, resolve_path};
+pub use copies::{paths_to_copy, resolve_path};
 pub use database_probe::read_database_replies;
 pub use dependencies::{ServiceDependency, StartCondition};
 pub(crate) use draft::{ServiceGuess, guess_services, relative};

@@ -203,7 +203,7 @@ fn arrival_profile(plan: &RunPlan) -> Result<(&'static str, Option<f64>), RunErr
     if plan.backend.virtual_time {
         return unavailable(format!(
             "`{}` runs in virtual time, where computing takes none and any rate can be had; \
-             search in real time: `--set testbed=loopback`",
+             search in real time: `--set testbed=auto`",
             plan.name
         ));
     }

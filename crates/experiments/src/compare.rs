@@ -16,7 +16,7 @@ pub fn require_comparable(plan: &RunPlan) -> Result<(), RunError> {
     if plan.backend.name == virtual_backend::NAME {
         return Err(RunError::Unavailable(format!(
             "`{}` runs in virtual time, where latencies are those of the plan's settings and say nothing of how fast a system is; \
-             compare it in real time: `--set testbed=loopback`, or only its calls: `--fail-if 'calls > +0%'`",
+             compare it in real time: `--set testbed=auto`, or only its calls: `--fail-if 'calls > +0%'`",
             plan.name
         )));
     }

@@ -27,6 +27,7 @@ pub type MakeCommand = Box<dyn Fn(u32, NodeId) -> Command + Send>;
 /// The programs of an engine.
 pub struct Programs {
     make: MakeCommand,
+    sandbox: Option<sut::spawning::Spawner>,
     spawner: Option<Spawner>,
     /// How the first program failed, for the case that none ever responds.
     failure: Arc<Mutex<Option<String>>>,
@@ -48,9 +49,9 @@ const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 const KILL_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Programs {
-    /// Programs that these commands start.
-    pub fn new(make: MakeCommand) -> Programs {
-        Programs { make, spawner: None, failure: Arc::default(), answered: false }
+    /// Programs that these commands start, in a run's sandbox if it has one.
+    pub fn new(make: MakeCommand, sandbox: Option<sut::spawning::Spawner>) -> Programs {
+        Programs { make, sandbox, spawner: None, failure: Arc::default(), answered: false }
     }
 
     /// Starts or replaces the program of a group and a node, and returns the engine's socket.
@@ -63,7 +64,7 @@ impl Programs {
         let spawner = match &self.spawner {
             Some(spawner) => spawner,
             // Created lazily, so that it inherits the network namespace of the engine's thread.
-            None => self.spawner.insert(Spawner::new(Arc::clone(&self.failure))?),
+            None => self.spawner.insert(Spawner::new(Arc::clone(&self.failure), self.sandbox.clone())?),
         };
         let gone = |_| io::Error::other("the thread that starts client programs has ended");
         spawner.requests.send(((group, node.0), command)).map_err(gone)?;
@@ -92,9 +93,10 @@ impl Drop for Programs {
 }
 
 impl Spawner {
-    fn new(failure: Arc<Mutex<Option<String>>>) -> io::Result<Spawner> {
+    fn new(failure: Arc<Mutex<Option<String>>>, sandbox: Option<sut::spawning::Spawner>) -> io::Result<Spawner> {
         let (requests, inbox) = mpsc::channel();
         let run = move || {
+            sut::spawning::set_spawner(sandbox);
             let _ = rustix::process::setpriority_process(None, 0);
             run(&inbox, &failure);
         };
@@ -153,7 +155,7 @@ fn start(mut command: Command) -> io::Result<Child> {
             Ok(())
         });
     }
-    command.spawn()
+    sut::spawning::spawn(command)
 }
 
 fn kill(mut child: Child) {

@@ -76,7 +76,8 @@ impl ActiveCommandFault {
             };
             let inject = templates.command(&fault.inject);
             let name = node.to_string();
-            let clients = deployed.clients();
+            // These commands exist to change what lies outside, and `assize clean` may have to heal it there.
+            let clients = deployed.clients().in_sandbox(None);
             let (in_force, fault_end) = mpsc::channel();
             let proven = Arc::clone(&proven);
             let thread = base::thread::spawn(move || match clients.enter() {

@@ -79,7 +79,9 @@ impl CommandHost for LocalCluster<'_> {
             if let Some(foreground) = &foreground {
                 return foreground.spawn(command, output);
             }
-            command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output).process_group(0).spawn()
+            command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output).process_group(0);
+            // The reports of a test belong into the real folder.
+            if start.test.is_some() { command.spawn() } else { sut::spawning::spawn(command) }
         };
         let child =
             self.deployed.clients().run_inside(spawn).map_err(|error| format!("`{}`: {error}", start.words[0]))?;

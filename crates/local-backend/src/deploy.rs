@@ -1,25 +1,25 @@
-//! Deploys a system on this machine: chooses the testbed (loopback or network namespaces), and
-//! starts and stops the nodes.
+//! Deploys a system on a testbed of this machine, and starts and stops the nodes.
 
+use std::fs::File;
+use std::io;
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use base::NodeId;
-use certificates::{Authority, trust};
 use report::SkippedFault;
 use runner::logs::NodeExit;
 use runner::startup::StartHistory;
 use runner::{Folder, RunPlan, leave_out};
-use sut::outside::refuse_stores;
-use sut::{Launch, Layout, PortSpec, RunError, Site, System};
-use testbed::{
-    ClientNamespace, Framing, Guard, Loopback, LoopbackOptions, Namespaces, OutsideGate, RunTag, Testbed, User,
-};
+use sut::{Launch, Layout, RunError, Site, System};
+use testbed::sandbox::Sandbox;
+use testbed::{ClientNamespace, Gateway, Guard, RunTag, Testbed, User};
 
+use crate::LocalBackend;
 use crate::assertion_terminals::AssertionTerminals;
 use crate::launcher::node_exit;
-use crate::support::{NodeControllers, unsupported, unsupported_when_attached};
-use crate::{LocalBackend, Network};
+use crate::preparation::{PreparedTestbed, TestbedRequest};
+use crate::support::{NodeControllers, unsupported_when_attached};
 
 /// A system on its testbed.
 pub(crate) struct DeployedSystem {
@@ -42,15 +42,15 @@ pub(crate) struct DeployedSystem {
     pub user: Option<User>,
     pub tag: RunTag,
     starts: Mutex<StartHistory>,
-    /// Set while the recorder or a stand-in takes the calls to outside hosts.
-    pub outside_gate: Option<OutsideGate>,
-    /// By these, the nodes trust its certificates.
+    /// Set if the nodes have a network of their own.
+    pub gateway: Option<Gateway>,
+    /// By these, the nodes trust the certificates of the recorder or of a stand-in.
     trust_variables: Vec<(String, String)>,
     terminals: Mutex<AssertionTerminals>,
+    /// `None` for a system that was already running. It is dropped after the nodes.
+    pub sandbox: Option<Sandbox>,
 }
 
-const OPEN_LOOPBACK: &str = "connections cannot be blocked on loopback; with `--set testbed=namespaces` they are";
-const NO_PROXY: &str = "calls to outside hosts are not recorded on loopback; with `--set testbed=namespaces` they are";
 const STOP_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 impl DeployedSystem {
@@ -71,31 +71,16 @@ impl DeployedSystem {
             return DeployedSystem::attach(plan, site, guard.tag());
         };
         let bypasses_relays = relayed && !backend.relays;
-        let supported = PreparedTestbed::make(backend.network, relayed && backend.relays, plan, guard, &ports)
+        let user = crate::node_users::admit(plan, folder)?;
+        let relays = relayed && backend.relays;
+        let request = TestbedRequest { plan, guard, folder, ports: &ports, relays, user: user.as_ref() };
+        let supported = request
+            .prepare(backend.network)
             .and_then(|prepared| Ok((prepared.leave_out(plan, bypasses_relays)?, prepared)));
         refuse_missing(&plan.system, supported.as_ref().map(|(left_out, _)| &left_out[..]))?;
-        let (left_out, PreparedTestbed { mut testbed, layout, mut notes, controllers }) = supported?;
-        let allowed_hosts = &plan.system.info().allowed_hosts;
-        let mut outside_gate = None;
-        let mut trust_variables = Vec::new();
-        if testbed.name() != crate::NAMESPACES.name {
-            refuse_stores(plan.system.deployment.outside_stores(), allowed_hosts, OPEN_LOOPBACK)?;
-            notes.extend(
-                plan.system.info().outside_proxy()?.filter(|(_, hosts)| !hosts.is_empty()).map(|_| NO_PROXY.into()),
-            );
-        } else if let Some((proxy, hosts)) = plan.system.info().outside_proxy()? {
-            if !hosts.is_empty() {
-                let files = std::path::absolute(folder.file(trust::FOLDER))?;
-                trust_variables = trust::install(Authority::shared(), &files, &files)?;
-            }
-            outside_gate = Some(OutsideGate::open(&mut *testbed, &proxy, hosts, folder.path())?);
-        } else if !allowed_hosts.is_empty() {
-            notes.push("network namespaces have no route to `system.allow_hosts`; `testbed = \"loopback\"` has".into());
-        }
-        if plan.system.driver.properties().needs_closed_nodes {
-            testbed.nodes().hide_sockets();
-        }
-        let user = crate::node_users::admit(plan, folder)?;
+        let (left_out, prepared) = supported?;
+        let PreparedTestbed { mut testbed, layout, mut notes, controllers, sandbox, gateway, trust_variables } =
+            prepared;
         if let Some(user) = &user {
             testbed.nodes().run_as(user.clone());
         } else if let Some(name) = &plan.system.info().user {
@@ -103,7 +88,7 @@ impl DeployedSystem {
         }
         Ok(DeployedSystem {
             site: Site { layout, ..site },
-            clients: testbed.client_namespace(),
+            clients: testbed.client_namespace().in_sandbox(Some(&sandbox)),
             name: testbed.name(),
             testbed: Some(Arc::new(Mutex::new(testbed))),
             notes,
@@ -112,7 +97,8 @@ impl DeployedSystem {
             controllers,
             user,
             tag: guard.tag(),
-            outside_gate,
+            gateway,
+            sandbox: Some(sandbox),
             trust_variables,
             starts: Mutex::default(),
             terminals: Mutex::default(),
@@ -136,7 +122,8 @@ impl DeployedSystem {
             name: "attached",
             user: None,
             tag,
-            outside_gate: None,
+            gateway: None,
+            sandbox: None,
             trust_variables: Vec::new(),
             starts: Mutex::default(),
             terminals: Mutex::default(),
@@ -195,83 +182,21 @@ impl DeployedSystem {
     pub(crate) fn stop(&self, system: &System) {
         for node in NodeId::all(system.nodes()) {
             if let Some((program, arguments)) = system.lifecycle().node_stop(node, &self.site) {
-                let _ = std::process::Command::new(program).args(arguments).stdin(std::process::Stdio::null()).status();
+                let mut command = Command::new(program);
+                command.args(arguments);
+                let _ = self.clients.run_inside(|| self.run_for_node(command, node));
             }
         }
         if let Some(mut testbed) = self.testbed() {
             let _ = testbed.stop_all(STOP_GRACE_PERIOD);
         }
     }
-}
 
-/// A testbed with its addresses.
-struct PreparedTestbed {
-    testbed: Box<dyn Testbed>,
-    layout: Layout,
-    /// Notes on why this testbed is a fallback, if it is.
-    notes: Vec<String>,
-    controllers: NodeControllers,
-}
-
-impl PreparedTestbed {
-    fn make(
-        network: Network,
-        relays: bool,
-        plan: &RunPlan,
-        guard: &Guard,
-        ports: &[PortSpec],
-    ) -> Result<PreparedTestbed, RunError> {
-        let namespaces =
-            || PreparedTestbed::with(Namespaces::new(guard)?.in_regions(plan.schedule.regions.clone()), plan, ports);
-        let loopback = || {
-            let relay = relays.then_some(Framing::Frames);
-            Loopback::new(guard, LoopbackOptions { seed: plan.seed.derive("links"), relay })
-        };
-        match network {
-            _ if plan.schedule.regions.is_some() => namespaces().map_err(|error| {
-                RunError::Unavailable(format!("`[regions]` needs network namespaces or virtual time: {error}"))
-            }),
-            Network::Loopback => Ok(PreparedTestbed::with(loopback()?, plan, ports)?),
-            Network::Namespaces => namespaces().map_err(|error| {
-                RunError::Unavailable(format!("{error}; or choose `--set testbed=auto`, which falls back to loopback"))
-            }),
-            // Only creating them shows that they work: a container may allow namespaces but not
-            // interfaces.
-            Network::Auto => namespaces().or_else(|refused| {
-                let prepared = PreparedTestbed::with(loopback()?.instead_of_namespaces(&refused), plan, ports)?;
-                Ok(PreparedTestbed {
-                    notes: vec![format!("on loopback instead of network namespaces: {refused}")],
-                    ..prepared
-                })
-            }),
-        }
-    }
-
-    fn with(
-        mut testbed: impl Testbed + 'static,
-        plan: &RunPlan,
-        ports: &[PortSpec],
-    ) -> Result<PreparedTestbed, testbed::Error> {
-        let layout = testbed.layout(plan.system.nodes(), ports)?;
-        let planned = crate::planned_controllers(plan);
-        let nodes = Vec::from_iter(NodeId::all(plan.system.nodes()));
-        let obstacles = testbed.nodes().create_control_groups(&nodes, &planned);
-        let controllers = NodeControllers { planned, obstacles };
-        Ok(PreparedTestbed { testbed: Box::new(testbed), layout, notes: Vec::new(), controllers })
-    }
-
-    /// Takes the faults that this testbed cannot inject out of the plan. `bypassed`: the plan has
-    /// turned the relays off.
-    fn leave_out(&self, plan: &mut RunPlan, bypassed: bool) -> Result<Vec<SkippedFault>, RunError> {
-        let capabilities = self.testbed.capabilities();
-        let left_out = leave_out(plan, &|injection, plan| {
-            unsupported(&capabilities, bypassed, injection, &plan.system)
-                .or_else(|| self.controllers.obstacle(injection))
-        });
-        left_out.map_err(|refused| match refused {
-            RunError::Unavailable(text) => RunError::Unavailable([&self.notes[..], &[text]].concat().join("\n")),
-            other => other,
-        })
+    /// The output goes to the node's log. On the terminal, no secret would be redacted from it.
+    fn run_for_node(&self, mut command: Command, node: NodeId) -> io::Result<ExitStatus> {
+        let log = File::options().append(true).open(self.site.node_folder(node).join("log"))?;
+        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        sut::spawning::spawn(command)?.wait()
     }
 }
 

@@ -1,7 +1,7 @@
 //! The backend that runs nodes as processes on this machine, in real time. The crate `testbed`
 //! provides the processes, links and network namespaces.
 //!
-//! - `deploy` starts a system on the testbed.
+//! - `preparation` creates the testbed and its sandbox, and `deploy` starts a system there.
 //! - `run` coordinates the threads of a run.
 //! - `cluster` and `stages` implement the runner's traits.
 //! - `load_agents` distributes the load over agents.
@@ -34,12 +34,14 @@ mod node_users;
 mod nodes;
 mod orchestration;
 mod pending_heals;
+mod preparation;
 mod pressure;
 mod processes;
 mod readiness;
 mod run;
 mod sampler;
 mod scrapes;
+mod shared_network;
 pub mod simulated;
 mod stages;
 mod support;
@@ -65,7 +67,6 @@ pub const LOOPBACK: BackendKind = {
     let about = "real processes on 127.0.0.1; links of our own systems can be broken";
     let mut kind = BackendKind::new("loopback", about, |plan, _| read(Network::Loopback, plan));
     kind.faults = FLOW_AND_MECHANISM_FAULTS;
-    kind.offers = Some(support::loopback_offers);
     kind
 };
 

@@ -152,11 +152,13 @@ fn build_load(
     runner::addresses::choose(&plan.system);
     let mut options = plan.engine_options(&site);
     options.programs = plan.system.client_programs(&site).map(|make| {
-        load::Programs::new(Box::new(move |group, node| {
+        let make = Box::new(move |group: u32, node| {
             let mut command = make(shard.nth(group.into()) as u32, node);
             command.envs(&portable.variables);
             command
-        }))
+        });
+        // A local agent is in the sandbox itself.
+        load::Programs::new(make, None)
     });
     if options.programs.is_none() && plan.system.deployment.unix_sockets().iter().all(Option::is_none) {
         reach_any(&options.endpoints)?;

@@ -123,7 +123,7 @@ impl ClientPlacement for DeployedSystem {
     }
 
     fn load_namespace(&self) -> ClientNamespace {
-        self.testbed().map(|testbed| testbed.load_namespace()).unwrap_or_default()
+        self.testbed().map(|testbed| testbed.load_namespace()).unwrap_or_default().in_sandbox(self.sandbox.as_ref())
     }
 }
 

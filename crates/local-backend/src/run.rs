@@ -27,7 +27,7 @@ use runner::{
     PhaseRunner, RunPlan, Stop, fixture,
 };
 use sut::{RunError, System};
-use testbed::Guard;
+use testbed::{Gateway, Guard};
 
 use crate::activity::{ActivityRecorder, SampledThreads};
 use crate::cluster::LocalCluster;
@@ -58,19 +58,15 @@ pub(crate) fn run(
     journal.started(plan, deployed.name, &deployed.notes)?;
     journal.left_out(deployed.left_out.clone())?;
     let outcome = work(&deployed, plan, journal);
-    let noted = note_overruns(&deployed, journal).and_then(|()| note_blocked_hosts(&deployed, plan, journal));
+    let outcome = outcome.and(note_overruns(&deployed, journal));
     deployed.stop(&plan.system);
-    outcome.and(noted)
-}
-
-fn note_blocked_hosts(deployed: &DeployedSystem, plan: &RunPlan, journal: &mut Journal<'_>) -> Result<(), RunError> {
-    for host in deployed.outside_gate.iter().flat_map(testbed::OutsideGate::blocked_hosts) {
-        let setting = plan.system.info().allowed_hosts.setting_with([host.as_str()]);
-        journal.note(format!(
-            "a node tried to reach the outside host `{host}`, which was blocked; to record its calls, add `{setting}` to the plan or with `--set`"
-        ))?;
+    let Some(sandbox) = &deployed.sandbox else { return outcome };
+    if plan.makes_snapshot() {
+        // That folder becomes the snapshot.
+        sandbox.save(&journal.folder().file("nodes"))?;
     }
-    Ok(())
+    let blocked = deployed.gateway.as_ref().map(Gateway::denials).unwrap_or_default();
+    sandbox.denials(blocked).report(outcome, |text| journal.note(text))
 }
 
 /// Warns if the testbed dropped packets because it was overloaded.
@@ -86,11 +82,12 @@ fn note_overruns(deployed: &DeployedSystem, journal: &mut Journal<'_>) -> Result
 fn client_programs(system: &System, deployed: &dyn LocalNodes) -> Option<load::Programs> {
     let make = system.client_programs(deployed.site())?;
     let tag = deployed.run_tag();
-    Some(load::Programs::new(Box::new(move |process, node| {
+    let make = Box::new(move |process, node| {
         let mut command = make(process, node);
         tag.iter().for_each(|tag| tag.mark(&mut command));
         command
-    })))
+    });
+    Some(load::Programs::new(make, deployed.load_namespace().spawner()))
 }
 
 /// Starts the nodes and takes them through the phases of a plan. The caller has announced the run,

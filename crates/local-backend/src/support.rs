@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use base::NodeId;
 use fault::{ClusterView, FaultAction, Injection, Requirement};
 use runner::Unsupported;
-use sut::{Launch, System};
+use sut::System;
 use testbed::{Capability, Controller, Namespaces};
 
 /// Why a testbed with these capabilities cannot inject a fault. `bypassed`: the nodes could use
@@ -79,16 +79,11 @@ pub(crate) fn namespaces_offer(injection: &Injection, _: &System) -> bool {
     !injection.spec.kind.needs.iter().any(|need| matches!(need, Requirement::Clock | Requirement::Disk))
 }
 
-/// The same for loopback, which can break only the links that run through its relays.
-pub(crate) fn loopback_offers(injection: &Injection, system: &System) -> bool {
-    let has_relays = matches!(system.info().launch, Launch::Processes { relayed: true, .. });
-    let is_possible = |action: &FaultAction| match action {
-        FaultAction::Link { .. } => has_relays,
-        FaultAction::Packets { .. } => false,
-        _ => true,
-    };
+/// Whether a fault needs nodes that have a network each.
+pub(crate) fn needs_links(injection: &Injection, system: &System) -> bool {
     let actions = injection.actions(&ClusterView::new(system.nodes(), Some(NodeId(0))));
-    namespaces_offer(injection, system) && injection.spec.flows().is_none() && actions.iter().all(is_possible)
+    let is_of_link = |action: &FaultAction| matches!(action, FaultAction::Link { .. } | FaultAction::Packets { .. });
+    injection.spec.flows().is_some() || actions.iter().any(is_of_link)
 }
 
 /// Whether this action needs the testbed's capability `fault`, whichever kind of fault it comes

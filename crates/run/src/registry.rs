@@ -59,9 +59,9 @@ pub static CLIENT_PROGRAMS: &[(&str, drivers::stdio::built_in::ClientProgram)] =
 
 /// The values of `testbed`, the default first.
 static BACKENDS: &[BackendKind] = &[
-    local_backend::LOOPBACK,
-    local_backend::NAMESPACES,
     local_backend::AUTO,
+    local_backend::NAMESPACES,
+    local_backend::LOOPBACK,
     local_backend::simulated::BACKEND,
     virtual_backend::BACKEND,
     virtual_backend::WALL_CLOCK,

@@ -240,7 +240,7 @@ impl RunPlan {
     /// failures, so its runs do without unless an objective needs them.
     pub fn is_diagnosed(&self) -> bool {
         let is_wanted = self.checks.wants_diagnosis && !sut::memo::is_run_of_search();
-        self.load.is_sent && self.execution.tap.is_none() && (is_wanted || !self.checks.call_limits.is_empty())
+        self.load.is_sent && self.execution.tap.is_none() && (is_wanted || self.limits_calls())
     }
 
     /// The options of the load engine for the system at this site.
@@ -302,6 +302,16 @@ impl RunPlan {
     /// Whether it has tests, which may request faults that are not in [`PlannedSchedule::faults`].
     pub fn may_request_faults(&self) -> bool {
         !self.tests().is_empty()
+    }
+
+    /// Whether an objective limits the calls between hosts.
+    pub fn limits_calls(&self) -> bool {
+        !self.checks.call_limits.is_empty()
+    }
+
+    /// Whether the nodes' files become a snapshot when they have stopped.
+    pub fn makes_snapshot(&self) -> bool {
+        self.settings.has("fixture.snapshots") && self.system.fixture.restore.is_none()
     }
 
     /// Whether a test runs beside the clients, and not in a service.

@@ -14,7 +14,7 @@ use crate::init_output::InitOutput;
 use crate::layout::{Layout, PortSpec};
 use crate::node_call::NodeCall;
 use crate::node_start::{NodeProgram, NodeSetup, NodeSpec, StartContext};
-use crate::outside::{AllowedHosts, OutsideProxy, OutsideStore};
+use crate::outside::{AllowedHosts, AllowedPaths, OutsideProxy, OutsideStore};
 use crate::probe::{LeaderProbe, NodeStatus, Probe, ProbeError, ReadinessProbe};
 use crate::restart_policy::RestartPolicy;
 
@@ -274,6 +274,8 @@ pub struct DeploymentInfo {
     pub reviews_logs: bool,
     /// The outside hosts that its nodes may reach.
     pub allowed_hosts: AllowedHosts,
+    /// The files and sockets of this machine that its nodes may use.
+    pub allowed_paths: AllowedPaths,
     /// The file of `system.outside_ca`.
     pub outside_authority: Option<PathBuf>,
     /// The files of `system.stand_ins`.
@@ -311,6 +313,7 @@ impl DeploymentInfo {
             needs_every_disk: false,
             reviews_logs: false,
             allowed_hosts: AllowedHosts::default(),
+            allowed_paths: AllowedPaths::default(),
             outside_authority: None,
             stand_in_files: Vec::new(),
             outside_proxy: Default::default(),
@@ -324,9 +327,10 @@ impl DeploymentInfo {
         Some(("{build}", self.build_folder.get()?.display().to_string()))
     }
 
-    /// Reads the settings of `[system]` about outside hosts. Errors are reported to the table.
-    pub fn read_outside_hosts(&mut self, system: &plan::Table<'_>) {
+    /// Reads the settings of `[system]` about what lies outside the run. Errors are reported to the table.
+    pub fn read_outside(&mut self, system: &plan::Table<'_>) {
         self.allowed_hosts = AllowedHosts::from_plan(system);
+        self.allowed_paths = AllowedPaths::from_plan(system);
         self.outside_authority = system.get::<String>("outside_ca").map(PathBuf::from);
         self.stand_in_files = system.get("stand_ins").unwrap_or_default();
     }

@@ -120,9 +120,6 @@ pub struct DriverProperties {
     pub runs_jobs: bool,
     /// Whether a script decides its operations, so that the load has no steady rate or fixed length.
     pub has_script: bool,
-    /// Whether it sends writes that nobody has reviewed. Nodes that have no route out then get no
-    /// Unix socket of the machine either.
-    pub needs_closed_nodes: bool,
     /// The default of `client.target`, if it is not the leader.
     pub default_target: Option<&'static str>,
     /// Whether a node that must not answer a request passes it on, so that `client.target` changes no guarantee.

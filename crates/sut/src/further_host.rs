@@ -56,7 +56,8 @@ impl FurtherHost {
         Err(error)
     }
 
-    fn name_and_port(&self) -> Option<(&str, u16)> {
+    /// Its name or address, and its port.
+    pub fn name_and_port(&self) -> Option<(&str, u16)> {
         let (name, port) = match self.authority.rsplit_once(':').filter(|_| !self.authority.ends_with(']')) {
             Some((name, port)) => (name, port.parse().ok()?),
             None => (&*self.authority, if self.is_secure { 443 } else { 80 }),

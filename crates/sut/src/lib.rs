@@ -15,7 +15,8 @@
 //!
 //! [`tls`] reads the TLS settings of drivers, and [`log_scan`] finds crashes in the logs of nodes.
 //! [`memo`] caches results that every run of a search would otherwise compute again. [`outside`]
-//! deals with hosts that do not belong to the run, and [`dotenv`] reads `.env` files.
+//! deals with hosts and files that do not belong to the run, [`spawning`] starts commands in its
+//! sandbox, and [`dotenv`] reads `.env` files.
 
 #![forbid(unsafe_code)]
 
@@ -41,8 +42,10 @@ pub mod proto_files;
 mod requirement;
 mod restart_policy;
 mod router;
+mod run_folders;
 pub mod shell;
 mod shell_runner;
+pub mod spawning;
 pub mod stack_trace;
 mod system;
 mod template;
@@ -74,6 +77,7 @@ pub use process_group::ProcessGroup;
 pub use requirement::{REQUIREMENT_FIELDS, Requirement};
 pub use restart_policy::{RestartBackoff, RestartPolicy};
 pub use router::{LogSettings, MessageRecord, MessageRouter, MessageTrace, SentOperation, StdioProtocol};
+pub use run_folders::holds_runs;
 pub use shell_runner::{ShellOutput, run_shell};
 pub use system::{DriverKind, SYSTEM_SECTION, System, SystemKind, Transport};
 pub use template::{NodeTemplates, TemplateError, tls_file};

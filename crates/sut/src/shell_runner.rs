@@ -38,7 +38,8 @@ pub fn run_shell(
     let mut shell = Command::new("/bin/sh");
     shell.args(["-c", line]).stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output.try_clone()?);
     shell.envs(plan::secret::credentials_in(line));
-    let mut child = configure(&mut shell).spawn()?;
+    configure(&mut shell);
+    let mut child = crate::spawning::spawn(shell)?;
     let began = Instant::now();
     while child.try_wait()?.is_none() && began.elapsed() < limit && !must_stop() {
         std::thread::sleep(Duration::from_millis(2));

@@ -7,6 +7,8 @@
 //!   privileges.
 //! - [`Namespaces`]: one network namespace per node, with every network fault for any program. It
 //!   needs root or user namespaces.
+//! - [`sandbox`]: keeps the programs of a run from changing the machine. [`Gateway`] does that for
+//!   other hosts.
 //! - [`Registry`]: records what each run has changed on the machine, so that it is cleaned up when
 //!   the run ends, panics or is killed.
 //! - [`DockerProject`]: the containers, volumes, networks and images of a run.
@@ -21,8 +23,8 @@
 //! - [`nftables`]: rules that drop and count packets, for containers and other hosts.
 
 pub mod child;
+mod connections;
 mod control_groups;
-mod covered_files;
 mod cpu_account;
 mod docker;
 pub mod egress;
@@ -40,6 +42,7 @@ mod process;
 mod processors;
 mod registry;
 mod relay;
+pub mod sandbox;
 mod supervisor;
 mod tap;
 #[allow(clippy::module_inception)]
@@ -56,10 +59,10 @@ pub use evidence::{Evidence, Exit, NodeNumber};
 pub use fault::LinkRule;
 pub use fuse::fuse_mounts_in;
 pub use loopback::{Loopback, LoopbackOptions};
-pub use namespaces::Namespaces;
 pub use namespaces::forwarder::Forwarder;
+pub use namespaces::gateway::{Gateway, GatewayRules};
 pub use namespaces::host::Host;
-pub use namespaces::outside_gate::OutsideGate;
+pub use namespaces::{Namespaces, NodeNetworks};
 pub use nodes::{Footprint, ProcessTreeMeter, proc_field};
 pub use process::parse_stat;
 pub use processors::{ProcessorMeter, ProcessorUse};

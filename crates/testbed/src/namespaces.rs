@@ -5,13 +5,14 @@
 //! - `bridge` builds the network through `netlink`, with the addresses of `host`.
 //! - `switch` carries the links that have a fault or latency. `packet_socket` is its I/O, and
 //!   `forwarder` its logic.
-//! - `outside_gate` leads calls to outside hosts to the recorder or to a stand-in.
+//! - `gateway` blocks the outside hosts, and leads to those that are allowed or have a stand-in.
 //! - `watchdog` cleans up after a `kill -9`.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::OwnedFd;
-use std::sync::Arc;
+use std::path::Path;
+use std::sync::{Arc, mpsc};
 
 use base::{NodeId, Seed};
 use fault::{CallFilter, Flow, FlowEffect, LinkRule, PacketCounters, PacketRule, Regions};
@@ -19,6 +20,7 @@ use sut::{Layout, LinkCounters, NodeAddress, PortSpec};
 
 use self::bridge::Bridge;
 use self::forwarder::Link;
+use self::gateway::{Gateway, GatewayHost, GatewayRules, LocalNetwork};
 use self::host::{Host, LinkId};
 use self::privilege::Access;
 use self::switch::Switch;
@@ -34,13 +36,30 @@ use crate::testbed::{Capability, ClientNamespace, LinkChange, Testbed};
 
 mod bridge;
 pub(crate) mod forwarder;
+pub(crate) mod gateway;
 pub(crate) mod host;
 pub(crate) mod netlink;
-pub(crate) mod outside_gate;
 pub(crate) mod packet_socket;
 mod privilege;
 mod switch;
 mod watchdog;
+
+/// How many frames may wait for the gateway.
+const GATEWAY_QUEUE: usize = 4096;
+/// The first port of nodes that share a network. Those of clients begin at 32768.
+const FIRST_SHARED_PORT: u16 = 20_000;
+const LINK_FAULTS: [&str; 9] =
+    ["partition", "loss", "delay", "duplicate", "reorder", "bandwidth", "reset", "lost-reply", "http-error"];
+
+/// Whether the nodes have a network each.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum NodeNetworks {
+    /// They do, so their links can be broken.
+    #[default]
+    Separate,
+    /// They share that of the clients, and differ by their ports on 127.0.0.1.
+    Shared,
+}
 
 /// One network namespace per node and one for clients, joined by a bridge in a namespace of its
 /// own. Needs root, or [a user namespace](Namespaces::acquire_privilege).
@@ -55,6 +74,9 @@ pub struct Namespaces {
     node_count: usize,
     seed: Seed,
     regions: Option<Regions>,
+    networks: NodeNetworks,
+    /// Until [`Namespaces::open_gateway`] takes it.
+    gateway: Option<GatewayHost>,
     clients: ClientNamespace,
     load: ClientNamespace,
     /// The namespace of the bridge.
@@ -75,6 +97,8 @@ impl Namespaces {
             node_count: 0,
             seed: Seed(0).derive(guard.tag().run()),
             regions: None,
+            networks: NodeNetworks::default(),
+            gateway: None,
             clients: ClientNamespace::default(),
             load: ClientNamespace::default(),
             hub: None,
@@ -89,6 +113,20 @@ impl Namespaces {
     pub fn in_regions(mut self, regions: Option<Regions>) -> Self {
         self.regions = regions;
         self
+    }
+
+    /// Chooses the networks of the coming [`layout`](Testbed::layout).
+    #[must_use]
+    pub fn with_networks(mut self, networks: NodeNetworks) -> Self {
+        self.networks = networks;
+        self
+    }
+
+    /// Begins to answer what is sent to other hosts. Call it once, after the [`layout`](Testbed::layout), from a
+    /// thread that has the machine's network. It writes files into `folder`.
+    pub fn open_gateway(&mut self, rules: GatewayRules, folder: &Path) -> Result<Gateway> {
+        let host = self.gateway.take().ok_or_else(|| Error::State("there is no network".into()))?;
+        Gateway::open(host, rules, folder).context(|| "open the gateway".into())
     }
 
     /// Gets the privilege to create network namespaces. Without root, this process moves into a
@@ -115,6 +153,34 @@ impl Namespaces {
                 "use network namespaces, where links can be broken: {first}; then choose `--set testbed=namespaces`"
             ),
         }
+    }
+
+    /// Builds the network, and returns the namespaces of the nodes and the clients.
+    fn connect_hosts(&mut self) -> Result<BTreeMap<Host, Arc<OwnedFd>>> {
+        let latencies = self.latencies();
+        let is_distant = latencies.iter().any(|((from, _), _)| *from == Host::DISTANT_CLIENTS);
+        let others = [Host::CLIENTS, Host::GATEWAY].into_iter().chain(is_distant.then_some(Host::DISTANT_CLIENTS));
+        let hosts: Vec<Host> = NodeId::all(self.node_count).map(Host::of_node).chain(others).collect();
+        let (mut bridge, networks) = Bridge::build(&hosts).map_err(interfaces_refused)?;
+        let mut networks = BTreeMap::from_iter(networks.into_iter().map(|(host, network)| (host, Arc::new(network))));
+        let (to_gateway, frames) = mpsc::sync_channel(GATEWAY_QUEUE);
+        self.gateway = Some(GatewayHost {
+            namespace: ClientNamespace::of(&networks.remove(&Host::GATEWAY).expect("it is among the hosts")),
+            netlink: bridge.hosts.remove(&Host::GATEWAY).expect("it is among the hosts"),
+            frames,
+            port: bridge.port.socket.try_clone().context(|| "share the port of the switch".into())?,
+            others: Vec::new(),
+            ports_of_nodes: Vec::new(),
+        });
+        let watchdog = Watchdog::start(networks.values().cloned().collect());
+        self.watchdog = Some(watchdog.context(|| "start the watchdog".into())?);
+        self.hub = Some(Arc::clone(&bridge.network));
+        let switch = Switch::start(bridge, to_gateway, self.seed.rng()).context(|| "start the switch".into())?;
+        for (id, latency) in latencies {
+            switch.change(id, |link| link.latency = latency).context(|| "set the latency of regions".into())?;
+        }
+        self.switch = Some(switch);
+        Ok(networks)
     }
 
     /// The one-way latency of each link that regions affect.
@@ -201,21 +267,15 @@ impl Testbed for Namespaces {
     }
 
     fn capabilities(&self) -> Vec<Capability> {
-        [
-            "kill",
-            "pause",
-            "partition",
-            "loss",
-            "delay",
-            "duplicate",
-            "reorder",
-            "bandwidth",
-            "reset",
-            "lost-reply",
-            "http-error",
-        ]
-        .map(Capability::has)
-        .into()
+        let of_links = LINK_FAULTS.map(|fault| match self.networks {
+            NodeNetworks::Separate => Capability::has(fault),
+            NodeNetworks::Shared => Capability::lacks(
+                fault,
+                "the nodes share 127.0.0.1, because the plan gives a command no address",
+                "pass `{ip}` or `{addr}` to it, or give each node a network with `--set testbed=namespaces`",
+            ),
+        });
+        ["kill", "pause"].map(Capability::has).into_iter().chain(of_links).collect()
     }
 
     fn nodes(&mut self) -> &mut Nodes {
@@ -223,34 +283,35 @@ impl Testbed for Namespaces {
     }
 
     fn layout(&mut self, nodes: usize, ports: &[PortSpec]) -> Result<Layout> {
-        if nodes > Host::MAX_NODES {
+        let with_own_network = if self.networks == NodeNetworks::Separate { nodes } else { 0 };
+        if with_own_network > Host::MAX_NODES {
             let max = Host::MAX_NODES;
             return Err(Error::State(format!("{nodes} nodes are more than the {max} that one network holds")));
         }
-        self.node_count = nodes;
-        let latencies = self.latencies();
-        let is_distant = latencies.iter().any(|((from, _), _)| *from == Host::DISTANT_CLIENTS);
-        let clients = [Host::CLIENTS].into_iter().chain(is_distant.then_some(Host::DISTANT_CLIENTS));
-        let hosts: Vec<Host> = NodeId::all(nodes).map(Host::of_node).chain(clients).collect();
-        let (bridge, networks) = Bridge::build(&hosts).map_err(interfaces_refused)?;
-        let networks: BTreeMap<Host, _> =
-            networks.into_iter().map(|(host, network)| (host, Arc::new(network))).collect();
-        let watchdog = Watchdog::start(networks.values().cloned().collect());
-        self.watchdog = Some(watchdog.context(|| "start the watchdog".into())?);
-        self.hub = Some(Arc::clone(&bridge.network));
-        let switch = Switch::start(bridge, self.seed.rng()).context(|| "start the switch".into())?;
-        for (id, latency) in latencies {
-            switch.change(id, |link| link.latency = latency).context(|| "set the latency of regions".into())?;
-        }
-        self.switch = Some(switch);
-        for node in NodeId::all(nodes) {
+        self.node_count = with_own_network;
+        let networks = self.connect_hosts()?;
+        for node in NodeId::all(with_own_network) {
             let network = &networks[&Host::of_node(node)];
             let inode = watchdog::inode(network).context(|| format!("identify the namespace of {node}"))?;
             self.nodes.place(node, Arc::clone(network), inode);
         }
-        self.clients.fd = networks.get(&Host::CLIENTS).cloned();
-        self.load.fd = networks.get(&Host::DISTANT_CLIENTS).or(self.clients.fd.as_ref()).cloned();
-        Ok(Layout::new(NodeId::all(nodes).map(|node| address(node, ports)).collect()))
+        let clients = &networks[&Host::CLIENTS];
+        self.clients = ClientNamespace::of(clients);
+        self.load = ClientNamespace::of(networks.get(&Host::DISTANT_CLIENTS).unwrap_or(clients));
+        let addresses = Vec::from_iter(NodeId::all(nodes).map(|node| match self.networks {
+            NodeNetworks::Shared if nodes > 1 => shared_address(node, ports),
+            NodeNetworks::Shared => NodeAddress { ip: Ipv4Addr::LOCALHOST.into(), ..address(node, ports) },
+            NodeNetworks::Separate => address(node, ports),
+        }));
+        if self.networks == NodeNetworks::Shared {
+            self.nodes.place_together(Arc::clone(clients));
+        }
+        if let Some(gateway) = &mut self.gateway {
+            let local = |(host, network)| LocalNetwork { host, namespace: ClientNamespace::of(&network) };
+            gateway.others = networks.into_iter().map(local).collect();
+            gateway.ports_of_nodes = addresses.iter().flat_map(|node| node.ports.values().copied()).collect();
+        }
+        Ok(Layout::new(addresses))
     }
 
     fn set_links(&mut self, changes: &[LinkChange]) -> Result<Vec<Evidence>> {
@@ -323,7 +384,7 @@ impl Testbed for Namespaces {
     }
 
     fn tap(&self) -> Option<std::io::Result<PacketTap>> {
-        Some(PacketTap::on_all_interfaces(self.hub.as_ref()?))
+        Some(PacketTap::on_all_interfaces(self.hub.as_ref().filter(|_| self.networks == NodeNetworks::Separate)?))
     }
 
     fn client_namespace(&self) -> ClientNamespace {
@@ -347,6 +408,12 @@ fn link_id(from: NodeId, to: NodeId) -> LinkId {
 fn address(node: NodeId, ports: &[PortSpec]) -> NodeAddress {
     let port = |(index, port): (usize, &PortSpec)| (port.name.clone(), port.usual.unwrap_or(7000 + index as u16));
     NodeAddress { node, ip: IpAddr::V4(Host::of_node(node).ip()), ports: ports.iter().enumerate().map(port).collect() }
+}
+
+fn shared_address(node: NodeId, ports: &[PortSpec]) -> NodeAddress {
+    let numbers = FIRST_SHARED_PORT + (node.index() * ports.len()) as u16..;
+    let ports = ports.iter().map(|port| port.name.clone()).zip(numbers).collect();
+    NodeAddress { node, ip: Ipv4Addr::LOCALHOST.into(), ports }
 }
 
 /// The error for a process that may create namespaces, but not interfaces in them.

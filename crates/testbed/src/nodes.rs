@@ -13,13 +13,13 @@ use base::NodeId;
 use rustix::process::Signal;
 
 use crate::control_groups::{NodeGroups, NodeLimits};
-use crate::covered_files::CoveredFiles;
 use crate::cpu_account::CpuAccount;
 use crate::error::{Error, IoContext, Result};
 use crate::evidence::{Evidence, Exit};
 use crate::process::{self, Process};
 use crate::registry::{NODE_VARIABLE, RUN_VARIABLE, RunTag};
-use crate::supervisor::{Confinement, Supervisor};
+use crate::sandbox::Sandbox;
+use crate::supervisor::{NodeIdentity, Supervisor};
 use crate::user::User;
 use sut::{NodeProgram, NodeSpec};
 
@@ -35,15 +35,14 @@ const SIGNAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The nodes of one testbed.
 pub struct Nodes {
     tag: RunTag,
-    supervisor: Supervisor,
+    supervisor: Arc<Supervisor>,
     slots: BTreeMap<NodeId, NodeProcess>,
     /// A node's own network namespace: handle and inode.
     networks: BTreeMap<NodeId, (Arc<OwnedFd>, u64)>,
+    /// The network namespace of the nodes that have none of their own, if it is not the machine's.
+    shared_network: Option<Arc<OwnedFd>>,
     /// The user that the nodes run as, if it is not assize's own.
     user: Option<User>,
-    hides_sockets: bool,
-    /// Those beside the sockets.
-    covered_files: CoveredFiles,
     /// The processes that belonged to no node at the last scan, by pid and start time.
     unowned: BTreeSet<(u32, u64)>,
     /// Dropped before the groups that it changes.
@@ -71,15 +70,14 @@ struct RunningProgram {
 
 impl Nodes {
     pub(crate) fn new(tag: RunTag) -> Result<Self> {
-        let supervisor = Supervisor::new().context(|| "start the supervisor thread".to_string())?;
+        let supervisor = Supervisor::new(Vec::new()).context(|| "start the supervisor thread".to_string())?;
         Ok(Nodes {
             tag,
-            supervisor,
+            supervisor: Arc::new(supervisor),
             slots: BTreeMap::new(),
             networks: BTreeMap::new(),
+            shared_network: None,
             user: None,
-            hides_sockets: false,
-            covered_files: CoveredFiles::default(),
             unowned: BTreeSet::new(),
             limits: NodeLimits::default(),
             groups: NodeGroups::default(),
@@ -96,26 +94,20 @@ impl Nodes {
         self.user = Some(user);
     }
 
-    /// From now on, a node with a network of its own does not reach the Unix sockets that the rest of
-    /// the machine has at its start.
-    pub fn hide_sockets(&mut self) {
-        self.hides_sockets = true;
+    /// Starts the future processes of all nodes in one network namespace.
+    pub(crate) fn place_together(&mut self, network: Arc<OwnedFd>) {
+        self.shared_network = Some(network);
     }
 
-    /// From now on, nodes see the file `cover` at `path`.
-    pub(crate) fn cover_file(&mut self, path: &std::ffi::CStr, cover: &Path) -> std::io::Result<()> {
-        self.covered_files.covers.insert(path.into(), std::ffi::CString::new(cover.as_os_str().as_encoded_bytes())?);
-        Ok(())
+    /// Starts the nodes in a sandbox. Call it before any node has started.
+    pub fn confine(&mut self, sandbox: &Sandbox) {
+        self.supervisor = Arc::clone(&sandbox.supervisor);
     }
 
-    fn confinement(&self, node: NodeId) -> Result<Confinement> {
-        let network = self.networks.get(&node).map(|(network, _)| network.clone());
-        let own_networks = Vec::from_iter(self.networks.values().map(|(_, inode)| *inode));
-        let sockets = (self.hides_sockets && network.is_some()).then(|| CoveredFiles::with_sockets(&own_networks));
+    fn identity(&self, node: NodeId) -> Result<NodeIdentity> {
         let control_groups = self.groups.entrances(node).context(|| format!("open the control groups of {node}"))?;
-        let mut files = sockets.unwrap_or_default();
-        files.covers.extend(self.covered_files.covers.clone());
-        Ok(Confinement { network, user: self.user.clone(), files, control_groups })
+        let network = self.networks.get(&node).map(|(network, _)| network).or(self.shared_network.as_ref()).cloned();
+        Ok(NodeIdentity { network, user: self.user.clone(), control_groups })
     }
 
     pub(crate) fn start(&mut self, node: NodeId, spec: &NodeSpec) -> Result<Evidence> {
@@ -142,7 +134,7 @@ impl Nodes {
         }
         let commands = programs.iter().map(|it| self.command(node, &it.spec, starts)).collect::<Result<Vec<_>>>()?;
         for (index, (program, command)) in programs.iter().zip(commands).enumerate() {
-            let spawned = self.supervisor.spawn(command, self.confinement(node)?);
+            let spawned = self.supervisor.spawn_node(command, self.identity(node)?);
             let child = spawned.context(|| format!("start {node} with `{}`", program.spec.program.display()))?;
             let process = Process::look(child.id());
             let slot = self.slots.entry(node).or_default();
@@ -237,7 +229,7 @@ impl Nodes {
 
     /// The node's own network namespace, if it has one.
     pub fn network(&self, node: NodeId) -> Option<crate::ClientNamespace> {
-        Some(crate::ClientNamespace { fd: Some(Arc::clone(&self.networks.get(&node)?.0)) })
+        Some(crate::ClientNamespace::of(&self.networks.get(&node)?.0))
     }
 
     /// The CPU time of all its processes so far.

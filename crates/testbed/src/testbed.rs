@@ -10,7 +10,9 @@ use base::NodeId;
 use crate::error::{IoContext, Result};
 use crate::evidence::{Evidence, Exit};
 use crate::nodes::{Footprint, Nodes};
+use crate::sandbox::Sandbox;
 use fault::{CallFilter, FaultAction, Flow, LinkRule, PacketCounters, PacketRule};
+use sut::spawning::Spawner;
 use sut::{Layout, LinkCounters, NodeSpec, PortSpec};
 
 /// The environment in which the nodes of one run execute. Dropping it stops every node and undoes
@@ -223,17 +225,34 @@ pub struct Limitation {
     pub hint: String,
 }
 
-/// The network namespace of clients. The default is assize's own.
-#[derive(Clone, Debug, Default)]
+/// The network namespace of clients, with the sandbox of their commands. The default is assize's own, without one.
+#[derive(Clone, Default)]
 pub struct ClientNamespace {
     pub(crate) fd: Option<Arc<OwnedFd>>,
+    spawner: Option<Spawner>,
 }
 
 impl ClientNamespace {
+    pub(crate) fn of(network: &Arc<OwnedFd>) -> ClientNamespace {
+        ClientNamespace { fd: Some(Arc::clone(network)), spawner: None }
+    }
+
+    /// The same network. Threads that enter it [start their commands](sut::spawning) in this sandbox.
+    #[must_use]
+    pub fn in_sandbox(self, sandbox: Option<&Sandbox>) -> ClientNamespace {
+        ClientNamespace { spawner: sandbox.map(|it| it.supervisor.spawner(self.fd.clone())), ..self }
+    }
+
+    /// Starts commands in this network and its sandbox, from any thread. `None` without a sandbox.
+    pub fn spawner(&self) -> Option<Spawner> {
+        self.spawner.clone()
+    }
+
     /// Moves the calling thread into this namespace permanently. Its new sockets and threads belong
     /// to the namespace too.
     pub fn enter(&self) -> Result<()> {
         use std::os::fd::AsFd;
+        sut::spawning::set_spawner(self.spawner());
         let Some(fd) = &self.fd else { return Ok(()) };
         rustix::thread::move_into_link_name_space(fd.as_fd(), Some(rustix::thread::LinkNameSpaceType::Network))
             .context(|| "enter the network namespace of clients".to_string())
@@ -241,7 +260,7 @@ impl ClientNamespace {
 
     /// Runs `work` in this namespace on another thread. The caller's namespace is unchanged.
     pub fn run_inside<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
-        if !self.is_separate() {
+        if !self.is_separate() && self.spawner.is_none() {
             return work();
         }
         base::thread::scope(|scope| {

@@ -5,6 +5,8 @@ use std::fs;
 
 const ESTABLISHED: &str = "01";
 const LISTENING: &str = "0A";
+/// The state of a UDP socket without a peer.
+const UNCONNECTED: &str = "07";
 
 /// A line of `/proc/net/tcp`.
 pub struct SocketRow<'a> {
@@ -43,6 +45,11 @@ impl SocketRow<'_> {
         let state = fields.next()?;
         let has_data = !fields.next()?.ends_with(":00000000");
         Some(SocketRow { port: u16::from_str_radix(port, 16).ok()?, is_local, state, has_data })
+    }
+
+    /// Its port, if it waits for clients.
+    pub(crate) fn waiting_port(&self) -> Option<u16> {
+        [LISTENING, UNCONNECTED].contains(&self.state).then_some(self.port)
     }
 }
 

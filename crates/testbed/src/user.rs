@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs::Permissions;
 use std::io;
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -42,6 +42,17 @@ impl User {
     /// The user's name.
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// The user who has started assize.
+    pub fn own() -> Option<User> {
+        User::find(&rustix::process::geteuid().as_raw().to_string())
+    }
+
+    /// Its home folder, unless that is somebody else's, as `/bin` is for some system users.
+    pub(crate) fn own_home(&self) -> Option<&Path> {
+        let home = Path::new(&self.home);
+        home.metadata().is_ok_and(|folder| folder.uid() == self.uid.as_raw()).then_some(home)
     }
 
     /// Makes the user the owner of a folder, but not of its contents.

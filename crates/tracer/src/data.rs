@@ -133,12 +133,32 @@ pub struct PrivateCopy {
     pub added: Vec<PathBuf>,
 }
 
+/// What programs outside containers may change of the machine, beside the run's folder. All else is read-only.
+#[derive(Clone, Debug, Default)]
+pub struct WritableFiles {
+    /// The folders that they change only in a copy.
+    pub copies: Vec<PrivateCopy>,
+    /// The files and folders that they really change. They also reach these sockets, and those in these folders.
+    pub allowed: Vec<PathBuf>,
+}
+
+/// Something of the machine that a program has tried to use in vain.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RefusedAccess {
+    /// It has tried to change this file or folder.
+    Write(PathBuf),
+    /// It has tried to reach this Unix socket.
+    Socket(PathBuf),
+    /// It has looked up this name, or has called this address.
+    Host(String),
+}
+
 /// Which files a program outside containers finds in the user's folders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProjectView {
-    /// The user's own.
+    /// The user's own. It may change them, and reach the machine's Unix sockets.
     Original,
-    /// Those of the [private copies](PrivateCopy), if there are any.
+    /// Those of the [private copies](PrivateCopy), if there are any, on a read-only machine.
     Private,
 }
 

@@ -90,7 +90,8 @@ pub use data::{
     BYTECODE_FOLDER, Breakpoint, BusyThread, Checkpoint, ConnectionId, Container, ContainerMount, ContainerUser, Crash,
     DamageScope, DiskModel, Event, Exit, FileOwner, FileState, FirstCall, HOME, HoldStats, HostFileUse, LinkStats,
     LogLine, MachineFaultStats, ModuleCoverage, NodeEvent, NodeObserver, Nondeterminism, Options, PowerCutReport,
-    PowerCutStats, PrivateCopy, Program, ProgramId, ProjectView, ResourceLimit, TracerStats, address, name,
+    PowerCutStats, PrivateCopy, Program, ProgramId, ProjectView, RefusedAccess, ResourceLimit, TracerStats,
+    WritableFiles, address, name,
 };
 pub use interfaces::{NetworkInterface, NodeNetworks};
 pub use probe::try_world;

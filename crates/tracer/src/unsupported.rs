@@ -47,7 +47,7 @@ methods! {
     start_as_children(&mut Self);
     isolate_from_caller(&mut Self);
     isolate_from_checkout(&mut Self, &std::path::Path, &[String], std::time::SystemTime) -> io::Result<()>;
-    set_private_copies(&mut Self, Vec<crate::PrivateCopy>);
+    set_writable_files(&mut Self, crate::WritableFiles);
     run_nodes_as(&mut Self, &str) -> io::Result<bool>;
     with_fixed_paths(&Self, &str) -> String;
     pin_host_file(&mut Self, &std::path::Path, u64, std::time::SystemTime);
@@ -124,7 +124,7 @@ methods! {
     network_id(&Self, usize) -> u64;
     wake_node(&mut Self, usize);
     connect_inside(&mut Self, usize, u16) -> io::Result<std::net::TcpStream>;
-    refuse_outside_sockets(&mut Self);
+    refused_accesses(&Self) -> Vec<crate::RefusedAccess>;
     take_outside_hosts(&mut Self) -> Vec<String>;
     reset_nodes(&mut Self);
     process_ids(&Self, usize) -> Vec<u32>;

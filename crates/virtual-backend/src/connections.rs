@@ -17,8 +17,8 @@ use crate::compose::VirtualProject;
 use crate::cost::Stopwatch;
 use crate::events::EventWatcher;
 use crate::host::ProgramHost;
-use crate::private_copies::PrivateCopies;
 use crate::reset_data::ResetData;
+use crate::sandbox::VirtualSandbox;
 use crate::stdio::StdioLinks;
 
 /// The part of assize that uses a connection.
@@ -65,7 +65,7 @@ pub(crate) struct SharedState {
     /// Present if the system is a Compose project.
     pub(crate) project: Option<Rc<VirtualProject>>,
     /// Present if the nodes are programs of this machine in virtual time.
-    pub(crate) private_copies: Option<PrivateCopies>,
+    pub(crate) sandbox: Option<VirtualSandbox>,
     /// By these, the nodes of a plan of commands trust a stand-in.
     pub(crate) trust_variables: Vec<(String, String)>,
     /// It outlives the cluster, because it may be a layer of the disks.
@@ -94,7 +94,7 @@ impl SharedState {
             calls: None,
             fork: None,
             project: None,
-            private_copies: None,
+            sandbox: None,
             trust_variables: Vec::new(),
             reset_data: None,
             stopwatch: Stopwatch::default(),

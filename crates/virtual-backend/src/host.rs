@@ -17,8 +17,8 @@ pub(crate) enum ProgramHost {
 
 impl ProgramHost {
     /// A host with ordinary processes, which are tagged with `run` for the clean-up.
-    pub(crate) fn wall_clock(nodes: usize, run: testbed::RunTag) -> ProgramHost {
-        ProgramHost::WallClock { pipes: PipedProcesses::new(run), nodes, running: vec![None; nodes] }
+    pub(crate) fn wall_clock(nodes: usize, run: testbed::RunTag, sandbox: testbed::sandbox::Sandbox) -> ProgramHost {
+        ProgramHost::WallClock { pipes: PipedProcesses::new(run, sandbox), nodes, running: vec![None; nodes] }
     }
 
     pub(crate) fn now(&self) -> Time {

@@ -23,6 +23,7 @@ use plan::reference::{Section, field};
 use plan::{DurationRange, Table};
 use runner::{Backend, BackendKind, CachedSnapshot, Event, FaultScheduler, Journal, PhaseRunner, RunPlan, Stop};
 use sut::{Launch, Layout, NodeAddress, PortSpec, RunError, Site, StdioProtocol, System, Transport};
+use testbed::sandbox::{MachinePorts, Sandbox, SandboxRules};
 use tracer::{DiskModel, Program};
 
 use self::activity::Activity;
@@ -35,8 +36,8 @@ use self::early_end::EarlyEnd;
 pub use self::environment::inherited_variables;
 use self::event_loop::VirtualRun;
 use self::host::ProgramHost;
-use self::private_copies::PrivateCopies;
 pub use self::real_time_hint::REAL_TIME_HINT;
+use self::sandbox::VirtualSandbox;
 use self::stages::VirtualStages;
 use self::stand_ins::VirtualStandIn;
 use self::stdio::StdioLinks;
@@ -62,20 +63,18 @@ mod early_end;
 mod environment;
 mod event_loop;
 pub mod events;
-mod file_copy;
 mod host;
 pub mod images;
 mod launcher;
 mod livelock;
 mod network;
 mod noexec;
-mod overlay;
 mod pipes;
-mod private_copies;
 mod probes;
 mod real_time_hint;
 mod replays;
 mod reset_data;
+mod sandbox;
 pub mod saved_start;
 mod stages;
 mod stand_ins;
@@ -438,17 +437,17 @@ fn run(
     let visible = Path::new(tracer::HOME).join(certificates::trust::FOLDER);
     let trust = of_commands.map(|it| it.install_trust(&folder, &visible)).transpose()?.unwrap_or_default();
     let _names = project.as_ref().map(|project| base::NodeNames::set(&project.machines));
+    let rules = SandboxRules::new(plan.system.info(), &plan.settings.texts(), &folder)?;
     let mut world = match &guard {
-        Some(guard) if wall_clock => ProgramHost::wall_clock(plan.system.nodes(), guard.tag()),
+        Some(guard) if wall_clock => wall_clock_host(plan, &rules, guard, journal)?,
         _ => ProgramHost::Virtual(Box::new(world(settings, plan, project.as_deref(), stand_in, &folder)?)),
     };
-    let mut private_copies = None;
+    let mut sandbox = None;
     if let Some(world) = world.world_mut() {
         install_disks(settings, plan, project.as_deref(), world, journal, &mut stopwatch.cost)?;
-        if project.is_none() && !settings.tests.are_alone {
-            set_user(plan, world, journal)?;
-            let saved = plan.system.fixture.restore.as_deref();
-            private_copies = Some(PrivateCopies::install(&checkout::private_folders(plan)?, &folder, saved, world)?);
+        if !settings.tests.are_alone {
+            project.is_none().then(|| set_user(plan, world, journal)).transpose()?;
+            sandbox = Some(VirtualSandbox::install(plan, rules.clone(), world)?);
         }
     }
     stopwatch.charge(CostPart::Files);
@@ -466,7 +465,7 @@ fn run(
     let recorder = Recorder::for_virtual_time(&journal.folder().file("history"), 0, &clock)?;
     let shared = Rc::new(RefCell::new(shared_state(world, settings, plan, stop)));
     shared.borrow_mut().project.clone_from(&project);
-    shared.borrow_mut().private_copies = private_copies;
+    shared.borrow_mut().sandbox = sandbox;
     shared.borrow_mut().trust_variables = trust;
     shared.borrow_mut().stopwatch = stopwatch;
     shared.borrow_mut().record_calls(journal.folder())?;
@@ -475,7 +474,11 @@ fn run(
     let recorded = leave_nodes(settings, plan, shared, journal);
     let has_default_date = !wall_clock && settings.date.is_none();
     let outcome = if has_default_date { date_hint::add(outcome, plan, journal) } else { outcome };
-    outcome.map_err(|error| real_time_hint::add_if_unmodelled(error, shared.world.world())).and(recorded)?;
+    let outcome = outcome.map_err(|error| real_time_hint::add_if_unmodelled(error, shared.world.world())).and(recorded);
+    match shared.world.world() {
+        Some(world) => sandbox::denials(&rules, world, project.is_some()).report(outcome, |text| journal.note(text))?,
+        None => outcome?,
+    }
     if wall_clock || plan.system.fixture.saves_start {
         return Ok(());
     }
@@ -486,6 +489,20 @@ fn run(
     }
     record_versions(settings, plan, shared, journal)?;
     write_records(shared, plan, journal.folder())
+}
+
+/// Starts programs with pipes, in the sandbox of loopback.
+fn wall_clock_host(
+    plan: &RunPlan,
+    rules: &SandboxRules,
+    guard: &testbed::Guard,
+    journal: &mut Journal<'_>,
+) -> Result<ProgramHost, RunError> {
+    // With it, the nodes get private copies.
+    let _ = testbed::Namespaces::acquire_privilege();
+    let sandbox = Sandbox::on_loopback(rules.clone(), None, &MachinePorts::read(), &guard.tag())?;
+    sandbox.note().into_iter().try_for_each(|note| journal.note(note.into()))?;
+    Ok(ProgramHost::wall_clock(plan.system.nodes(), guard.tag(), sandbox))
 }
 
 /// Leaves out the faults that cannot be injected here, and records the start of the run.
@@ -592,12 +609,11 @@ fn leave_nodes(
         project.tidy();
     }
     shared.reset_data = None;
-    let makes_snapshot = plan.settings.has("fixture.snapshots") && plan.system.fixture.restore.is_none();
-    if let Some(copies) = shared.private_copies.take()
-        && makes_snapshot
+    if let Some(sandbox) = shared.sandbox.take()
+        && plan.makes_snapshot()
     {
         // That folder becomes the snapshot.
-        copies.save(&journal.folder().file("nodes"))?;
+        sandbox.save(&journal.folder().file("nodes"))?;
     }
     shared.stopwatch.charge(CostPart::Files);
     determinism::record(&shared.world, shared.world.client_node(), journal)
@@ -711,9 +727,6 @@ fn world(
     world.set_disk_model(all.disk);
     if replays::has_recording(plan) {
         world.cache_bytecode();
-    }
-    if plan.system.driver.properties().needs_closed_nodes {
-        world.refuse_outside_sockets();
     }
     if plan.system.fixture.restore.is_some() {
         world.skip_process_ids();

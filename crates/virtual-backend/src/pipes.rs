@@ -11,6 +11,7 @@ use base::{NodeId, Time};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, Signal, kill_process_group};
 use testbed::RunTag;
+use testbed::sandbox::Sandbox;
 use tracer::{ConnectionId, Event, Exit, Program, ProgramId};
 
 /// How often exits and stop requests are polled.
@@ -38,13 +39,14 @@ pub(crate) struct PipedProcesses {
     programs: Vec<PipedProcess>,
     events: VecDeque<Event>,
     stop: Box<dyn Fn() -> bool>,
+    sandbox: Sandbox,
 }
 
 impl PipedProcesses {
-    pub(crate) fn new(run: RunTag) -> PipedProcesses {
+    pub(crate) fn new(run: RunTag, sandbox: Sandbox) -> PipedProcesses {
         let programs = Vec::new();
         let events = VecDeque::new();
-        PipedProcesses { began: Instant::now(), run, programs, events, stop: Box::new(|| false) }
+        PipedProcesses { began: Instant::now(), run, programs, events, stop: Box::new(|| false), sandbox }
     }
 
     pub(crate) fn now(&self) -> Time {
@@ -61,7 +63,7 @@ impl PipedProcesses {
         command.args(&program.args).envs(program.env.iter().cloned()).current_dir(&program.dir);
         self.run.mark(command.env("ASSIZE_NODE", NodeId(node as u16).to_string()));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log).process_group(0);
-        let child = command.spawn()?;
+        let child = self.sandbox.spawner()(command)?;
         if let (Some(input), Some(output)) = (&child.stdin, &child.stdout) {
             rustix::io::ioctl_fionbio(input, true)?;
             rustix::io::ioctl_fionbio(output, true)?;

@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use base::NodeId;
-
-use crate::file_copy::{FileCopier, is_folder, sorted_names};
+use testbed::sandbox::file_copy::{FileCopier, is_folder, sorted_names};
 
 /// In the folder of a node that is no container: `{dir}`, `/tmp` and `/dev/shm`.
 pub(crate) const NODE_FOLDERS: [&str; 3] = ["data", ".tmp", ".shm"];

@@ -17,10 +17,11 @@ use base::{Fingerprint, NodeId, Seed};
 use runner::{Backend, CachedSnapshot, Event, Folder, InterimCheck, RunPlan, SnapshotCache, Stop};
 use serde::{Deserialize, Serialize};
 use sut::{InitOutput, RunError, Transport};
+use testbed::sandbox::file_copy::{FileCopier, is_folder, sorted_names};
+use testbed::sandbox::project::project_folders;
 use tracer::{BYTECODE_FOLDER, HostFileUse, World};
 
 use crate::cluster::VirtualCluster;
-use crate::file_copy::{FileCopier, is_folder, sorted_names};
 use crate::replays::has_recording;
 pub use crate::replays::may_fill_redis;
 
@@ -96,7 +97,7 @@ pub(crate) fn key(plan: &RunPlan, date: Option<SystemTime>, project: Option<u64>
         plan.system.programs().files().hash(&mut key);
     }
     (std::env::current_dir().ok(), std::env::var_os("PATH")).hash(&mut key);
-    crate::checkout::private_folders(plan).ok().hash(&mut key);
+    std::env::current_dir().ok().map(|current| project_folders(&plan.settings.texts(), &current)).hash(&mut key);
     InputFile::read(Path::new("/proc/self/exe"), true).version.hash(&mut key);
     key.finish()
 }
@@ -184,7 +185,7 @@ pub(crate) fn save(nodes: &VirtualCluster<'_>, run: &Folder) -> Result<(), RunEr
             }
         }
     }
-    let hidden = shared.private_copies.as_ref().map(|copies| copies.save(&folder)).transpose()?;
+    let hidden = shared.sandbox.as_ref().map(|copies| copies.save(&folder)).transpose()?;
     let began = run.file("plan.toml").metadata()?;
     let input = |(path, used): (&PathBuf, &HostFileUse)| (path.clone(), InputFile::after_use(path, *used, &began));
     let mut used = world.host_files().clone();

@@ -180,7 +180,7 @@ END
     )
 }
 
-# There is no provisioner, so claims get these. All nodes see their folders.
+# These play somebody else's volumes, which no claim of a run may get. All nodes see their folders.
 volumes() {
     for number in $(seq $VOLUMES); do
         mkdir -m 777 "volumes/$number"

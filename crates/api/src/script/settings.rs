@@ -24,9 +24,6 @@ use crate::script::settings::recording::{RecordingSource, SavedRecording};
 
 pub(crate) mod recording;
 
-/// The nodes of these have no route out.
-const ISOLATED_TESTBEDS: [&str; 2] = ["virtual", "namespaces"];
-
 const NOT_ISOLATED: &str = "a recording is replayed only in virtual time, on a system that the run starts. Elsewhere \
     its requests might send real mail or payments, and data that is not the run's own would be undone";
 
@@ -158,8 +155,7 @@ impl ApiSettings {
             source = ApiSource::Unusable(refusal);
         }
         let is_attached = matches!(input.system?.info().launch, Launch::Attached(_));
-        let is_isolated =
-            input.root.get::<String>("testbed").is_some_and(|it| ISOLATED_TESTBEDS.contains(&it.as_str()));
+        let is_isolated = is_isolated(input.root.get::<String>("testbed").as_deref(), input.system?.info());
         let is_virtual = !is_attached && input.root.get::<String>("testbed").as_deref() == Some("virtual");
         if recording.is_some() && !is_virtual {
             source = ApiSource::Unusable(NOT_ISOLATED.into());
@@ -316,6 +312,13 @@ fn check_file(api: &Table<'_>, source: &ApiSource, has_recording: bool) {
 
 fn read_ids(table: &Table<'_>) -> BTreeMap<String, String> {
     table.keys().into_iter().filter_map(|name| Some((name.to_string(), table.get::<plan::Scalar>(name)?.0))).collect()
+}
+
+/// Whether the nodes can change nothing outside the run. `auto` may fall back to loopback.
+fn is_isolated(testbed: Option<&str>, system: &sut::DeploymentInfo) -> bool {
+    let has_no_route_out =
+        testbed == Some("virtual") || (testbed == Some("namespaces") && system.allowed_hosts.is_empty());
+    has_no_route_out && system.allowed_paths.is_empty()
 }
 
 fn read_trial(api: &Table<'_>) -> Option<FirstTrial> {

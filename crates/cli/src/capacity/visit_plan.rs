@@ -130,7 +130,7 @@ impl VisitPlan {
         let origins = explore::recorded_origins(&[har.into()]).map_err(|why| Exit::BadData.error(why))?;
         self.add(origins.first().filter(|origin| origin.has_tls).map(|_| ("client.insecure", "true")));
         let Some(system) = ComposeSystem::from_deployment(&*read.system.deployment) else {
-            self.add([("testbed", "namespaces")]);
+            self.add([("testbed", if read.backend.name == "namespaces" { "namespaces" } else { "auto" })]);
             return Ok(());
         };
         self.add([("testbed", "compose"), ("system.offline", "true")]);
@@ -173,6 +173,6 @@ fn is_latency(key: &str) -> bool {
 fn has_no_route_out(plan: &RunPlan) -> bool {
     match ComposeSystem::from_deployment(&*plan.system.deployment) {
         Some(system) => system.egress == Egress::Blocked && plan.system.info().allowed_hosts.is_empty(),
-        None => plan.backend.name == "namespaces",
+        None => ["auto", "namespaces"].contains(&plan.backend.name) && plan.system.info().allowed_hosts.is_empty(),
     }
 }

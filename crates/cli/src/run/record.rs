@@ -143,11 +143,7 @@ fn plan_with_ports(target: &str, words: &[String], options: &RunOptions) -> CliR
     set.push((format!("tests.{TEST_NAME}.command"), plan::toml_text::string(&line)));
     // The same plan serves the search, but a browser lives by the wall clock.
     if plan.backend.name == virtual_backend::NAME {
-        let testbed = match plan.system.deployment.containers() {
-            Some(_) => "compose",
-            None if plan.system.info().allowed_hosts.is_empty() => "loopback",
-            None => "auto",
-        };
+        let testbed = if plan.system.deployment.containers().is_some() { "compose" } else { "auto" };
         set.push(("testbed".into(), testbed.into()));
     }
     Ok((read(&set)?, ports))

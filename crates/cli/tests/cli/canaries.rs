@@ -69,6 +69,7 @@ kind = "command"
 start = "exec python3 -S -X utf8 server.py {ip} {port} {plan_dir}/needles {secret.root} {env.API_KEYS} {env.PLAIN}"
 init = "cat {plan_dir}/init.txt"
 after_start = "true {init.key}"
+allow_paths = ["needles"]
 
 [workload]
 kind = "scenario"
@@ -94,6 +95,7 @@ fn planted() -> Bench {
     let bench = Bench::new();
     bench.write("server.py", SERVER);
     bench.write("plan.toml", PLAN);
+    bench.write("needles", "");
     bench.write("init.txt", "key=init/CANARY+0000");
     bench.write("users.csv", "name,password\nann,column/CANARY+1\n");
     bench
@@ -109,7 +111,8 @@ fn run_with_secrets(bench: &Bench, arguments: &[&str]) -> CommandOutput {
 }
 
 fn assert_clean(bench: &Bench, place: &str, text: &str) {
-    let needles = fs::read_to_string(bench.path("needles")).unwrap_or_else(|_| panic!("no server ran: {text}"));
+    let needles = fs::read_to_string(bench.path("needles")).expect("it was created");
+    assert!(!needles.is_empty(), "no server ran: {text}");
     // The history of a killed run ends in megabytes of zeros.
     let text = text.trim_end_matches('\0');
     for needle in BTreeSet::from_iter(needles.lines().chain(["CANARY"])) {
@@ -199,7 +202,7 @@ fn tokens_stay_secret_if_the_plan_has_no_secret_and_a_load_agent_takes_them() {
     testkit::require!(&["python3"]);
     let bench = planted();
     let plan = "testbed = 'loopback'\nload.rate = '5/s'\nphases = { warmup = '0s', load = '500ms', settle = '0s' }\n\
-                system = { kind = 'command', start = 'exec python3 -S server.py {ip} {port} {plan_dir}/needles' }\n\
+                system = { kind = 'command', start = 'exec python3 -S server.py {ip} {port} {plan_dir}/needles', allow_paths = ['needles'] }\n\
                 load.agents = [{ host = 'local' }]\nworkload.kind = 'scenario'\n\
                 workload.scenario = [{ name = 'a', step = [{ request = 'POST /setup', take.t = '/token' }] }]";
     bench.write("plan.toml", plan);

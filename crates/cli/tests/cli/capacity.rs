@@ -82,7 +82,7 @@ fn plans_without_a_rate_or_in_virtual_time_are_refused_with_a_hint() {
     for testbed in ["virtual", "simulated"] {
         bench
             .assize(&["capacity", "raft-kv", "--set", &format!("testbed={testbed}")])
-            .refuses(69, &["--set testbed=loopback"]);
+            .refuses(69, &["--set testbed=auto"]);
     }
     bench.assize(&["capacity", "raft-kv", "--from", "0/s"]).expect(64);
     bench.assize(&["capacity", "raft-kv", "--from", "9/s", "--to", "8/s"]).refuses(64, &["not below `--from`"]);

@@ -14,7 +14,7 @@ const PROGRAMS: &[&str] = &["rsync", "setpriv", "unshare"];
 /// Its node stays in the start-up until the test ends it.
 const ENDLESS_PLAN: &str = r#"
 testbed = "virtual"
-system = { kind = "command", nodes = 1, start_limit = "1h", start = "touch MARK; while :; do :; done" }
+system = { kind = "command", nodes = 1, start_limit = "1h", start = "touch MARKS/started; while :; do :; done", allow_paths = ["MARKS"] }
 client = { get.request = "GET /{key}", put.request = "PUT /{key}" }
 load.rate = "1/s"
 "#;
@@ -54,10 +54,9 @@ fn a_run_that_is_stopped_or_killed_is_copied_out() {
     testkit::require!(PROGRAMS);
     for signal in [Signal::TERM, Signal::KILL] {
         let bench = Bench::new();
-        // In the project, the node would touch only its own copy.
         let outside = Bench::outside_checkout();
         let mark = outside.path("started");
-        bench.write("plan.toml", &ENDLESS_PLAN.replace("MARK", &mark.to_string_lossy()));
+        bench.write("plan.toml", &ENDLESS_PLAN.replace("MARKS", &outside.path("").to_string_lossy()));
         let mut container = entrypoint(&bench, "run plan.toml --quiet").process_group(0).spawn().expect("it runs");
         eventually("the node runs", || mark.exists());
         let is_shared = bench.path("runs/latest").exists();

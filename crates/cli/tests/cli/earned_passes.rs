@@ -84,12 +84,12 @@ fn a_plan_without_a_testbed_gets_one_that_offers_its_faults() {
     };
     let [kill, partition, power_cut] = ["kill", "partition", "power-cut"]
         .map(|kind| format!("[{{ at = '1s', lasts = '500ms', kind = '{kind}', target = 'n1' }}]"));
-    assert_eq!(testbed(&[]), "loopback");
-    assert_eq!(testbed(&[("faults.at", &kill)]), "loopback");
+    assert_eq!(testbed(&[]), "auto");
+    assert_eq!(testbed(&[("faults.at", &kill)]), "auto");
     assert_eq!(testbed(&[("faults.at", &partition)]), "auto");
     assert_eq!(testbed(&[("faults.at", &partition), ("testbed", "loopback")]), "loopback");
     assert_eq!(testbed(&[("faults.at", &power_cut)]), "virtual");
-    assert_eq!(testbed(&[("faults.at", &power_cut), ("objectives.p99", "1s")]), "loopback");
+    assert_eq!(testbed(&[("faults.at", &power_cut), ("objectives.p99", "1s")]), "auto");
 }
 
 #[test]

@@ -18,6 +18,7 @@ files.address = "{addr}"
 start = "touch {dir}/up; sleep 1000"
 ready = "test -e {dir}/up"
 settle = "0s"
+allow_paths = ["."]
 
 [fixture]
 setup = ["cp {data.rows} {dir}/loaded", "echo setup >> {plan_dir}/steps"]

@@ -47,7 +47,7 @@ objectives = { model = "linearizable", lost_writes = 0, rate = "1000/s", p50 = "
 "#;
 
 /// One Redis is linearizable. Two that know nothing of each other are not.
-/// The fixture leaves its `marks` outside the project, of which it has only a copy in virtual time.
+/// The fixture leaves its `marks` in a folder that the plan allows.
 fn plan(testbed: &str, phase: &Phase, marks: &Bench) -> String {
     let is_broken = phase.verdict == "invalid";
     let nodes = if is_broken { &["n1", "n2"][..] } else { &["n1"] };
@@ -72,9 +72,10 @@ fn plan(testbed: &str, phase: &Phase, marks: &Bench) -> String {
         String::new()
     };
     let teardown = touch("torn-down");
+    let marks = marks.path("").display().to_string();
     let hosts = if testbed == "ssh" { "ssh = { hosts = ['h1'], max_silence = '60s' }" } else { "" };
     format!(
-        "system = {{ {system} }}\nclient = {{ kind = 'resp', target = 'any', processes = 4 }}\n{hosts}\n\
+        "system = {{ {system}, allow_paths = ['{marks}'] }}\nclient = {{ kind = 'resp', target = 'any', processes = 4 }}\n{hosts}\n\
          fixture = {{ setup = [{setup}], teardown = ['{teardown}'], timeout = '24h' }}\n{COMMON}"
     )
 }
@@ -284,7 +285,7 @@ fn every_signal_in_every_phase_on_every_testbed() {
 
 /// A run in which nothing answers, until it is stopped.
 const IDLE: &str = r#"
-system = { kind = "command", start = "exec sleep 600", ready = "true" }
+system = { kind = "command", start = "exec sleep 600", ready = "true", allow_paths = ["."] }
 testbed = "loopback"
 client = { kind = "stdio", command = "exec sleep 600", processes = 1 }
 load.rate = "1/s"

@@ -98,7 +98,8 @@ fn a_fuse_daemon_that_waits_for_itself_is_ended_with_its_clients() {
     testkit::require!(&["python3", "/dev/fuse"], root = true);
     let bench = Bench::new();
     bench.write("daemon.py", STUCK_DAEMON);
-    let plan = "system = { kind = 'command', start = 'exec python3 daemon.py {dir} # {addr}', ready = 'test -s pids' }\n\
+    let plan = "system = { kind = 'command', start = 'exec python3 daemon.py {dir} # {addr}', ready = 'test -s pids', \
+        allow_paths = ['.'] }\n\
         client = { kind = 'files', folder = '{dir}' }\nworkload = { kind = 'files', file_size = '1MiB' }\n\
         phases = { warmup = '0s', load = '1s', settle = '0s' }";
     bench.write("plan.toml", plan);

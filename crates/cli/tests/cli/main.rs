@@ -117,6 +117,7 @@ mod restart_policies;
 mod rewording;
 mod run_folder;
 mod run_history;
+mod sandbox;
 mod saved_failures;
 mod saved_starts;
 mod scenarios;

@@ -125,6 +125,6 @@ fn other_testbeds_refuse_regions_and_packet_faults() {
     for testbed in ["testbed=loopback", "testbed=simulated"] {
         let run = |plan| bench.assize(&with_settings(&["run", plan, "--strict"], &[testbed]));
         run("faults.toml").refuses(69, &["#2 duplicate", "#3 reorder", "#4 bandwidth", "not packets"]);
-        run("regions.toml").refuses(65, &["cannot place nodes in regions", "`namespaces`, `auto`, `virtual`"]);
+        run("regions.toml").refuses(65, &["cannot place nodes in regions", "`auto`, `namespaces`, `virtual`"]);
     }
 }

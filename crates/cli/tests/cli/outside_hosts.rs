@@ -241,8 +241,10 @@ fn on_loopback_an_outside_store_is_refused_until_it_is_allowed() {
     assert_eq!(store.writes(), [""; 0]);
 
     run(&["--set", &allowing("127.0.0.1")], &url).expect(0);
+    assert_eq!(store.writes(), ["127.0.0.1"]);
     // Nothing listens at this port, so it is no outside store.
     run(&[], "redis://127.0.0.1:1").expect(0);
-    assert_eq!(store.writes(), ["127.0.0.1"; 2]);
+    let mut in_ci = bench.command(&["run", "plan.toml", "--", "true"]);
+    CommandOutput::of(in_ci.env("ACTIONS_CACHE_URL", "https://cache.invalid/").output().expect("it runs")).expect(0);
     run(&["--set", &allowing("redis://cache")], "").refuses(65, &["`redis://cache` is not a host"]);
 }

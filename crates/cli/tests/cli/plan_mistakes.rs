@@ -85,11 +85,12 @@ fn data_of_an_earlier_run_is_no_anomaly() {
     testkit::require!(virtual time);
     for kind in KINDS {
         let bench = bench(kind);
-        // In the project, each run would have a copy of its own.
+        // Unless the folder is allowed, each run has a copy of its own.
         let outside = Bench::outside_checkout();
         let folder = format!("system.vars.folder={}", outside.path("").display());
-        check(&bench, &["run"], &[&folder], 0, "VALID");
-        check(&bench, &["run", "try"], &[&folder], 2, "`[system]` has no `{dir}`");
+        let allowed = format!("system.allow_paths=['{}']", outside.path("").display());
+        check(&bench, &["run"], &[&folder, &allowed], 0, "VALID");
+        check(&bench, &["run", "try"], &[&folder, &allowed], 2, "`[system]` has no `{dir}`");
     }
 }
 

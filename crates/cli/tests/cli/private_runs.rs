@@ -210,7 +210,7 @@ serve(Memory)
     let client = format!("client = {{ kind = 'python', script = 'client.py', processes = 1, options = {options} }}");
     let bench = with_server(&format!("workload.mix = {{ read = 1.0 }}\n{client}"));
     bench.write("client.py", CLIENT);
-    let output = run_with(&bench, &["try", "plan.toml"], &[("DSN", "it's private")]);
+    let output = run_with(&bench, &["try", "plan.toml", "--set=system.allow_paths=['.']"], &[("DSN", "it's private")]);
     let seen = read(&bench, "seen");
     let (arguments, options) = seen.trim().split_once('\n').expect("two lines");
     assert_eq!(options, format!(r#"[('dsn', "it's private"), ('password', '{SECRET}'), ('user', 'ann')]"#));
@@ -234,7 +234,7 @@ fn a_shared_program_gets_its_secrets_in_the_environment() {
     let script = r#"cat /proc/$$/cmdline /proc/$PPID/cmdline >arguments; echo "$ASSIZE_OPTION_1" >option
         echo '{"outcome":"fail","error":"no such thing","id":0}'"#;
     bench.write("client.sh", script);
-    bench.assize(&["try", "plan.toml", "--set=system.start_limit=2s"]);
+    bench.assize(&["try", "plan.toml", "--set=system.start_limit=2s", "--set=system.allow_paths=['.']"]);
     let option = read(&bench, "option");
     let password = option.strip_prefix("sasl_jaas_config=Plain required password=\"").expect(&option);
     let arguments = read(&bench, "arguments");

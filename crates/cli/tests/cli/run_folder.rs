@@ -309,7 +309,7 @@ fn quiet_says_one_line_and_times_counts_verdicts() {
     let lines: Vec<&str> = told.lines().collect();
     assert_eq!(lines, ["valid seed 3", "valid seed 4", "2 runs: 2 passed, 0 failed, 0 undecided"]);
     let plain = bench.assize(&[&["run", "green.toml"], &short[..]].concat()).expect(0).out;
-    for part in ["green: 3 nodes of raft-kv on loopback, seed 3", "all nodes serve after", "final reads", "valid"] {
+    for part in ["green: 3 nodes of raft-kv on namespaces, seed 3", "all nodes serve after", "final reads", "valid"] {
         assert!(plain.contains(part), "`{part}` is missing in:\n{plain}");
     }
     assert!(!plain.contains('\u{1b}'), "no escape codes where the output is no terminal");

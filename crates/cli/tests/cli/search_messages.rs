@@ -40,10 +40,10 @@ fn a_search_does_not_blame_the_data_of_its_earlier_runs() {
     testkit::require!(&["python3"]);
     let bench = Bench::new();
     let store = root().join("examples/compaction/store.py");
-    // In the project, each run would have a copy of its own.
     let outside = Bench::outside_checkout();
     let start = format!("system.start=python3 -S '{}' {{addr}} {}", store.display(), outside.path("").display());
-    explore(&bench, "12", &[&start]).expect(2).says(&["no verdict even without faults", "{dir}"]);
+    let allowed = format!("system.allow_paths=['{}']", outside.path("").display());
+    explore(&bench, "12", &[&start, &allowed]).expect(2).says(&["no verdict even without faults", "{dir}"]);
 }
 
 #[test]

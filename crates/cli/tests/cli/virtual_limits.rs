@@ -100,7 +100,7 @@ fn latencies_that_were_asked_for_are_not_compared() {
     testkit::require!(virtual time);
     let bench = Bench::new();
     let refused = bench.assize(&["compare", "raft-kv", "raft-kv", "--set", "testbed=virtual"]).expect(69);
-    assert!(refused.err.contains("virtual time") && refused.err.contains("--set testbed=loopback"), "{}", refused.err);
+    assert!(refused.err.contains("virtual time") && refused.err.contains("--set testbed=auto"), "{}", refused.err);
     assert!(!bench.path("runs").exists(), "nothing was run");
 }
 

@@ -43,7 +43,7 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
     let roles = roles::read(system, &mut info);
     let bin: Option<String> = system.get("bin");
     info.user = system.get("user");
-    info.read_outside_hosts(system);
+    info.read_outside(system);
     info.reports_leader = roles.iter().any(|role| role.probes.has_leader());
     info.supports_upgrade = bin.is_some();
     info.start_timeout = system.or_declared(COMMAND.fields, "start_limit");

@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::Duration;
 
-use sut::outside::{HostReference, OutsideStore, SettingOrigin, dotenv_variables, store_hosts};
+use sut::outside::{HostReference, OutsideStore, SettingOrigin, dotenv_variables, is_of_build_tool, store_hosts};
 
 use crate::command::roles::NodeSettings;
 
 /// Those of PostgreSQL, MySQL, Redis, MongoDB, Memcached, RabbitMQ and Kafka.
 const USUAL_PORTS: [u16; 7] = [5432, 3306, 6379, 27017, 11211, 5672, 9092];
+/// Those that frameworks read on a developer's machine. Later ones override earlier ones.
+const DOTENV_FILES: [&str; 4] = [".env", ".env.development", ".env.local", ".env.development.local"];
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The value and the origin of each setting, by its name.
@@ -21,6 +23,9 @@ pub(crate) fn stores(roles: &[NodeSettings]) -> Vec<OutsideStore> {
     for role in roles {
         let settings = settings_of(role);
         for (name, (value, origin)) in &settings {
+            if *origin == SettingOrigin::Environment && is_of_build_tool(name, value) {
+                continue;
+            }
             // The name of a program or a file says nothing about its text.
             let hosts = store_hosts(if name.starts_with("system.") { "" } else { name }, value);
             let outside = hosts.into_iter().filter(|host| is_outside(host, name, &settings));
@@ -38,9 +43,11 @@ pub(crate) fn stores(roles: &[NodeSettings]) -> Vec<OutsideStore> {
 /// The plan overrides the environment, and that overrides `.env`.
 fn settings_of(role: &NodeSettings) -> Settings {
     let mut settings = Settings::new();
-    let dotenv = std::fs::read(".env").unwrap_or_default();
-    for (name, value) in dotenv_variables(&String::from_utf8_lossy(&dotenv)) {
-        settings.insert(name, (value, SettingOrigin::Dotenv));
+    for file in DOTENV_FILES {
+        let dotenv = std::fs::read(file).unwrap_or_default();
+        for (name, value) in dotenv_variables(&String::from_utf8_lossy(&dotenv)) {
+            settings.insert(name, (value, SettingOrigin::Dotenv(file)));
+        }
     }
     for (name, value) in std::env::vars_os() {
         settings.insert(name.display().to_string(), (value.display().to_string(), SettingOrigin::Environment));

@@ -98,6 +98,7 @@ pub(crate) const COMMAND: Section = Section {
              In virtual time they are added to a [clean environment](virtual-time.md#what-programs-see)",
         ),
         sut::outside::ALLOW_HOSTS,
+        sut::outside::ALLOW_PATHS,
         sut::outside::OUTSIDE_CA,
         sut::outside::STAND_INS,
         field("stop", "text", "none", "stops a node gracefully at the end, before the signals"),

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use base::io_error::at;
 use serde_json::Value;
 
-use crate::compose::copies::{holds_runs, resolve_path};
+use crate::compose::copies::resolve_path;
 
 const IGNORE_FILE: &str = ".dockerignore";
 const MAX_COPIED_BYTES: u64 = 2 << 30;
@@ -62,7 +62,7 @@ impl<'a> BuildContext<'a> {
                 if !is_needed && is_surely_ignored(&path, &rules) && is_surely_ignored(&path, &own_rules) {
                     continue;
                 }
-                if !is_needed && holds_runs(&entry.path()) {
+                if !is_needed && sut::holds_runs(&entry.path()) {
                     context.runs.push(path);
                 } else if let Ok(file) = entry.metadata() {
                     pending.extend(file.is_dir().then(|| path.clone()));

@@ -3,14 +3,20 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use crate::compose::isolation::bound_folder;
+use crate::compose::isolation::{bound_folder, host_path};
 use crate::compose::project::ComposeProject;
 
-/// The outermost paths that need a copy.
-pub fn paths_to_copy(project: &ComposeProject) -> Vec<PathBuf> {
+/// The outermost paths that need a copy. That includes a read-only folder with one of `sockets`, which a service could
+/// still reach, unless the plan has had to allow that mount.
+pub fn paths_to_copy(project: &ComposeProject, sockets: &[PathBuf]) -> Vec<PathBuf> {
+    let has_socket = |source: &Path| {
+        let folder = resolve_path(source);
+        sockets.iter().any(|socket| socket.starts_with(&folder)) && host_path(source, false).is_none()
+    };
     let mounts: Vec<_> = project.services.values().flat_map(|service| service.bind_mounts()).collect();
     // Docker would create a missing path, even for a read-only mount.
-    let changed = mounts.iter().filter(|mount| mount.writable || !mount.source.exists()).map(|mount| &*mount.source);
+    let changed = mounts.iter().filter(|mount| mount.writable || !mount.source.exists() || has_socket(&mount.source));
+    let changed = changed.map(|mount| &*mount.source);
     let bound = project.resources("volumes").filter_map(|(_, volume)| bound_folder(volume));
     let mut paths: BTreeSet<PathBuf> = changed.chain(bound).map(resolve_path).collect();
     // The plan reader has rejected all devices except harmless ones such as /dev/null.
@@ -34,22 +40,4 @@ pub fn resolve_path(path: &Path) -> PathBuf {
         resolved = resolved.canonicalize().unwrap_or(resolved);
     }
     resolved
-}
-
-/// Whether it is the folder of a run or of runs, or assize's cache.
-pub fn holds_runs(path: &Path) -> bool {
-    if !path.symlink_metadata().is_ok_and(|file| file.is_dir()) {
-        return path.ends_with("latest") && leads_to_run(path);
-    }
-    let has_latest = ["latest", "explore/latest", "suites/latest"].iter().any(|link| leads_to_run(&path.join(link)));
-    has_latest
-        || (path.join("run.json").exists() && path.join("events.jsonl").exists())
-        || (path.ends_with("runs") && path.read_dir().into_iter().flatten().next().is_none())
-        || (path.ends_with("assize") && path.join("images").exists())
-}
-
-/// Whether it is a link to a name like `20261121-104600-plan-1`, which may be gone.
-fn leads_to_run(link: &Path) -> bool {
-    let name = link.read_link().unwrap_or_default().to_string_lossy().replace(|c: char| c.is_ascii_digit(), "0");
-    name.starts_with("00000000-000000-") && name.ends_with('0')
 }

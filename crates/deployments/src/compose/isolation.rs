@@ -62,7 +62,7 @@ fn settings(spec: &Value) -> Vec<String> {
 
 /// The violation of mounting this host path, if any. A read-only mount does not protect a socket or
 /// a device: both can still be opened for writing.
-fn host_path(path: &Path, writable: bool) -> Option<String> {
+pub(crate) fn host_path(path: &Path, writable: bool) -> Option<String> {
     let real = path.canonicalize().unwrap_or_else(|_| path.to_path_buf());
     let is_special = real.metadata().is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir());
     let is_harmless = ["/dev/null", "/dev/random", "/dev/urandom"].iter().any(|device| real == Path::new(device));

@@ -64,6 +64,7 @@ pub(crate) const COMPOSE: Section = Section {
             "the services reach only each other and `allow_hosts`; `false` gives them [their usual network](testbeds.md#outside-hosts)",
         ),
         sut::outside::ALLOW_HOSTS,
+        sut::outside::ALLOW_PATHS,
         sut::outside::OUTSIDE_CA,
         sut::outside::STAND_INS,
         field(

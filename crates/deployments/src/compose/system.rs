@@ -143,7 +143,7 @@ pub(crate) fn read(system: &Table<'_>, client: Option<&Table<'_>>, drivers: &[Dr
         Some(false) => Egress::Open,
         None => Egress::BlockedIfPossible,
     };
-    info.read_outside_hosts(system);
+    info.read_outside(system);
     let after_start = system.unexpanded().get("after_start");
     let image_archives = system.get("images").unwrap_or_default();
     let ready_ports = read_service_ports(system, "ready_ports", project.as_ref());

@@ -63,9 +63,7 @@ fn round(
     for side in if seed % 2 == 1 { [0, 1] } else { [1, 0] } {
         let why = match bench.run(pair[side], seed, &format!("round {seed}"))? {
             TestResult::Ended { results: Some(results), .. } if results.info.testbed == "virtual" => {
-                return Err(BisectError::Usage(
-                    "virtual time does not measure speed; add `--set testbed=loopback`".into(),
-                ));
+                return Err(BisectError::Usage("virtual time does not measure speed; add `--set testbed=auto`".into()));
             }
             TestResult::Ended { results: Some(results), .. } if results.verdict == Verdict::Valid => {
                 pair_results[side] = *results;

@@ -78,7 +78,7 @@ fn start_child(arguments: &[&str], max_silence: Duration) -> io::Result<AgentCon
     let mut command = Command::new(std::env::current_exe()?);
     // Ctrl-C must reach only the controller, which still wants the last report.
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).process_group(0);
-    let mut child = ChildGuard(command.spawn()?);
+    let mut child = ChildGuard(sut::spawning::spawn(command)?);
     let (Some(input), Some(output)) = (child.0.stdin.take(), child.0.stdout.take()) else {
         unreachable!("both are piped")
     };

@@ -57,7 +57,9 @@ impl AgentTeam {
     ) -> Result<AgentTeam, String> {
         let agents = settings.agents.len() as u32;
         let recorded = !recorders.is_empty();
+        let sandbox = sut::spawning::spawner();
         let start = |agent: u32| {
+            sut::spawning::set_spawner(sandbox.clone());
             let spec = &settings.agents[agent as usize];
             let name = settings.name(agent as usize);
             let connection = AgentConnection::open(spec, settings, kind)?;

@@ -106,7 +106,8 @@ impl<'a> ComposeNodes<'a> {
         let egress_note = egress.apply(system, tools)?;
         let proxy_note = egress.check_proxy(system, plan)?;
         let mut localhost = LocalhostPorts::claim(system, plan, &networks)?;
-        let copied = crate::compose::mounts::redirect_to_copies(&mut isolated, tools)?;
+        let copied =
+            crate::compose::mounts::redirect_to_copies(&mut isolated, &plan.system.info().allowed_paths, tools)?;
         crate::compose::exec::mount_sdk_folders(&mut isolated, plan, folder)?;
         egress.proxy(system).map(|proxy| proxy.add_to(&mut isolated, folder)).transpose()?;
         let tag = guard.tag();

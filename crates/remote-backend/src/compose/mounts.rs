@@ -9,15 +9,21 @@ use std::path::{Path, PathBuf};
 use deployments::compose::{ComposeProject, bound_folder, exclude_runs_from_build, paths_to_copy, resolve_path};
 use serde_json::Value;
 use sut::RunError;
+use sut::outside::AllowedPaths;
+use testbed::sandbox::MachineSocket;
 
 use crate::compose::tools::HostTools;
 
 /// Copies the paths, and makes the project mount the copies. Returns the paths that had content.
 pub(crate) fn redirect_to_copies(
     project: &mut ComposeProject,
+    allowed: &AllowedPaths,
     tools: &HostTools<'_>,
 ) -> Result<Vec<PathBuf>, RunError> {
-    let roots = paths_to_copy(project);
+    let allowed = allowed.resolve()?;
+    let mut sockets = Vec::from_iter(MachineSocket::all().into_iter().map(|socket| socket.path));
+    sockets.retain(|socket| !allowed.iter().any(|path| socket.starts_with(path)));
+    let roots = paths_to_copy(project, &sockets);
     let mirror = |path: &Path| tools.docker.folder().join("mounts").join(path.strip_prefix("/").unwrap_or(path));
     for root in &roots {
         let copy = mirror(root);

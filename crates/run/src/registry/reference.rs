@@ -16,8 +16,8 @@ const ROOT: Section = Section {
         field("seed", "number", "drawn", "operations, arrivals and faults follow from it"),
         field(
             "testbed",
-            "`loopback`, `namespaces`, `auto`, `ssh`, `simulated` or `virtual`",
-            "`loopback`, or [one that offers the faults](testbeds.md#faults-that-a-testbed-lacks)",
+            "`auto`, `namespaces`, `loopback`, `ssh`, `simulated` or `virtual`",
+            "`auto`, or [one that offers the faults](testbeds.md#faults-that-a-testbed-lacks)",
             "where the nodes run; namespaces need root or user namespaces, `ssh` uses other hosts, only our own systems can be simulated, and `virtual` runs any programs in virtual time",
         ),
         local_backend::RELAYS,

@@ -19,7 +19,7 @@ pub(super) fn of_plan(plan: &RunPlan) -> Vec<Untested> {
 
 /// Refuses a testbed on which the nodes would reach the real hosts.
 pub(super) fn check_stand_in(plan: &RunPlan) -> Result<(), sut::RunError> {
-    const TESTBEDS: [&str; 3] = ["namespaces", "compose", "virtual"];
+    const TESTBEDS: [&str; 4] = ["auto", "namespaces", "compose", "virtual"];
     if plan.system.info().stand_in_files.is_empty() || TESTBEDS.contains(&plan.backend.name) {
         return Ok(());
     }

@@ -17,6 +17,9 @@ pub const ALLOW_HOSTS: Field = field(
      `10.1.0.0/16`, and wildcards such as `*.example.com`",
 );
 
+/// The ways to name this machine's loopback device.
+const LOCALHOST: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
+
 /// The outside hosts that the nodes may reach, in lower case.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct AllowedHosts(Vec<String>);
@@ -53,6 +56,16 @@ impl AllowedHosts {
             Some(domain) => host.ends_with(domain),
             None => host == entry,
         })
+    }
+
+    /// Whether the servers on this machine's loopback device are allowed.
+    pub fn has_localhost(&self) -> bool {
+        LOCALHOST.iter().any(|host| self.contains(host))
+    }
+
+    /// Whether any other host is allowed.
+    pub fn has_other_machine(&self) -> bool {
+        self.0.iter().any(|entry| !LOCALHOST.contains(&entry.as_str()))
     }
 
     /// The entries that are whole names.

@@ -10,7 +10,9 @@ use crate::words::Words;
 /// Words of the schemes and variables that lead to a store.
 const STORES: &str = "*db dbhost database* datasource *sql mysql* sqlserver pg* postg* jdbc oracle cockroach* redis* \
     valkey* memcache* cache mongo* cassandra scylla clickhouse neo bolt elastic* opensearch solr meili* qdrant etcd \
-    supabase minio s gs storage bucket amqp* rabbit* kafka nats broker* queue bootstrap";
+    supabase minio s gs storage bucket amqp* rabbit* kafka nats broker* queue bootstrap smtp*";
+/// Those of them that also lead to the build caches and mirrors of a CI job.
+const ALSO_OF_TOOLS: &str = "cache storage";
 /// Words of variables that say where a server is found or who may use it.
 const OF_SERVERS: &str = "advertised listen* bind root allowed origin origins";
 /// The keys of a connection string that name its host.
@@ -36,17 +38,17 @@ pub enum SettingOrigin {
     Project,
     /// In the environment of assize.
     Environment,
-    /// In the file `.env` of the current folder, which many programs read themselves.
-    Dotenv,
+    /// In this file of the current folder, such as `.env`, which many programs read themselves.
+    Dotenv(&'static str),
 }
 
 impl OutsideStore {
     fn describe(&self) -> String {
         let user = self.service.as_ref().map_or("the nodes".into(), |service| format!("`{service}`"));
         let place = match self.origin {
-            SettingOrigin::Project => "",
-            SettingOrigin::Environment => " in your environment",
-            SettingOrigin::Dotenv => " in `.env`",
+            SettingOrigin::Project => String::new(),
+            SettingOrigin::Environment => " in your environment".into(),
+            SettingOrigin::Dotenv(file) => format!(" in `{file}`"),
         };
         format!("`{}`{place} points {user} to `{}`", self.setting, self.host)
     }
@@ -102,6 +104,11 @@ pub fn store_hosts(name: &str, value: &str) -> BTreeSet<String> {
         hosts.extend(value.split(',').map(|host| host.trim().to_string()).filter(|host| is_host(host)));
     }
     hosts.into_iter().filter(|host| is_host(host)).map(|host| host.to_lowercase()).collect()
+}
+
+/// Whether an inherited variable only leads a build tool to a web server, as `ACTIONS_CACHE_URL` does.
+pub fn is_of_build_tool(name: &str, value: &str) -> bool {
+    value.starts_with("http") && Words::new(name).any_in(ALSO_OF_TOOLS)
 }
 
 /// A password may have any character, so it goes before the rest is split.

@@ -2,9 +2,9 @@
 //! fault is in the way. So a fault on one of the two ports spares the connections of the other.
 
 use std::io;
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 
-use rustix::io::Errno;
+use crate::connections::{accept_all, join};
 
 /// A line `alias ALIAS PORT` makes a helper open an alias. It answers with an error, or an empty line.
 pub const ALIAS_PREFIX: &str = "alias";
@@ -19,7 +19,7 @@ impl PortAlias {
     pub fn open(alias: SocketAddr, port: u16) -> io::Result<PortAlias> {
         let listener = TcpListener::bind(alias)?;
         let accepting = listener.try_clone()?;
-        base::thread::spawn(move || accept_all(&accepting, port));
+        base::thread::spawn(move || accept_all(&accepting, move |client| drop(forward(&client, port))));
         Ok(PortAlias { listener })
     }
 }
@@ -31,30 +31,7 @@ impl Drop for PortAlias {
     }
 }
 
-fn accept_all(listener: &TcpListener, port: u16) {
-    for client in listener.incoming() {
-        match client {
-            Ok(client) => drop(base::thread::spawn(move || forward(&client, port))),
-            Err(error) if Errno::from_io_error(&error) == Some(Errno::INVAL) => return,
-            // Other connections may soon give their descriptors back.
-            Err(_) => std::thread::sleep(std::time::Duration::from_millis(10)),
-        }
-    }
-}
-
 /// As in Toxiproxy, the client sees a close if the server refuses or resets the connection.
 fn forward(client: &TcpStream, port: u16) -> io::Result<()> {
-    let server = TcpStream::connect((client.local_addr()?.ip(), port))?;
-    client.set_nodelay(true)?;
-    server.set_nodelay(true)?;
-    base::thread::scope(|scope| {
-        scope.spawn(|| copy(client, &server, Shutdown::Write));
-        copy(&server, client, Shutdown::Both);
-    });
-    Ok(())
-}
-
-fn copy(mut from: &TcpStream, mut to: &TcpStream, at_end: Shutdown) {
-    let how = if io::copy(&mut from, &mut to).is_ok() { at_end } else { Shutdown::Both };
-    let _ = to.shutdown(how);
+    join(client, &TcpStream::connect((client.local_addr()?.ip(), port))?)
 }

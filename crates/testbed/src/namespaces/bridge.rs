@@ -85,6 +85,10 @@ fn connect_host(hub: &Netlink, host: Host, all: &[Host]) -> io::Result<(Netlink,
     for other in all.iter().filter(|other| **other != host) {
         netlink.set_neighbour(HOST_INTERFACE, other.ip(), other.mac())?;
     }
+    if host != Host::GATEWAY {
+        netlink.set_neighbour(HOST_INTERFACE, Host::GATEWAY.ip(), Host::GATEWAY.switched_mac())?;
+        netlink.add_default_route(Host::GATEWAY.ip())?;
+    }
     // Lets nodes without root listen on any port. In a container /proc/sys may be read-only.
     let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
     Ok((netlink, network))

@@ -18,6 +18,8 @@ impl Host {
     pub const CLIENTS: Host = Host(100);
     /// The load, if it has a region. Probes must not time out because of that latency.
     pub const DISTANT_CLIENTS: Host = Host(101);
+    /// Where the default route of all other hosts leads.
+    pub const GATEWAY: Host = Host(102);
     /// Node addresses must stay below the clients'.
     pub const MAX_NODES: usize = 99;
 

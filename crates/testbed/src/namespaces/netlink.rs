@@ -94,6 +94,23 @@ impl Netlink {
         self.request(libc::RTM_NEWADDR, CREATE, &[interface_address(interface, ip, 24)])
     }
 
+    /// Makes an address one of this namespace's own, without a network around it.
+    pub fn add_local_address(&self, ip: Ipv4Addr) -> io::Result<()> {
+        self.request(libc::RTM_NEWADDR, REPLACE, &[interface_address(LOOPBACK, ip, 32)])
+    }
+
+    pub fn add_default_route(&self, gateway: Ipv4Addr) -> io::Result<()> {
+        let route = RouteHeader {
+            family: libc::AF_INET,
+            destination_prefix: 0,
+            table: libc::RT_TABLE_MAIN,
+            protocol: libc::RTPROT_STATIC,
+            scope: libc::RT_SCOPE_UNIVERSE,
+            kind: libc::RTN_UNICAST,
+        };
+        self.request(libc::RTM_NEWROUTE, CREATE, &[route.to_bytes(), attribute(libc::RTA_GATEWAY, &gateway.octets())])
+    }
+
     /// From now on packets for `ip` are sent to `mac`, without ARP.
     pub fn set_neighbour(&self, interface: u32, ip: Ipv4Addr, mac: Mac) -> io::Result<()> {
         let entry = neighbour(libc::AF_INET, interface, libc::NUD_PERMANENT, 0);

@@ -2,11 +2,13 @@
 //!
 //! Each host has a permanent neighbour entry for every other. While a link has a rule or latency,
 //! its sender's entry names the receiver's [switched address](Host::switched_mac), so the bridge
-//! hands those frames to the switch. All other unicast traffic stays in the kernel.
+//! hands those frames to the switch. All other unicast traffic stays in the kernel, except that for the
+//! gateway, which must see each frame before its kernel does.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::fd::OwnedFd;
+use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -36,6 +38,8 @@ struct SwitchState {
     forwarder: Forwarder,
     port: PacketSocket,
     hosts: BTreeMap<Host, Netlink>,
+    /// Takes the frames for the gateway. They are dropped if it does not.
+    gateway: SyncSender<Vec<u8>>,
     /// The links that go through the switch.
     switched: BTreeSet<LinkId>,
     /// The switched links that return to the bridge once their queued packets are delivered.
@@ -44,12 +48,13 @@ struct SwitchState {
 }
 
 impl Switch {
-    pub fn start(Bridge { port, hosts, .. }: Bridge, rng: Rng) -> io::Result<Switch> {
+    pub fn start(Bridge { port, hosts, .. }: Bridge, gateway: SyncSender<Vec<u8>>, rng: Rng) -> io::Result<Switch> {
         let wake = rustix::event::eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
         let watched = [wake.try_clone()?, port.socket.try_clone()?];
         let forwarder = Forwarder::new(&Vec::from_iter(hosts.keys().copied()), rng);
         let (switched, healing) = Default::default();
-        let state = Arc::new(Mutex::new(SwitchState { forwarder, port, hosts, switched, healing, stopped: false }));
+        let state = SwitchState { forwarder, port, hosts, gateway, switched, healing, stopped: false };
+        let state = Arc::new(Mutex::new(state));
         let shared = Arc::clone(&state);
         let thread = base::thread::Builder::named("switch").spawn(move || run(&shared, &watched))?;
         Ok(Switch { state, wake, thread: Some(thread) })
@@ -111,7 +116,14 @@ impl SwitchState {
     fn step(&mut self, epoch: Instant) -> Option<Duration> {
         let now = || Time::ZERO + epoch.elapsed();
         let frames = std::iter::from_fn(|| self.port.receive()).take(BATCH);
-        let received = frames.map(|frame| self.forwarder.accept(now(), frame)).count();
+        let accept = |frame: Vec<u8>| {
+            if frame.starts_with(&Host::GATEWAY.switched_mac()) {
+                let _ = self.gateway.try_send(frame);
+            } else {
+                self.forwarder.accept(now(), frame);
+            }
+        };
+        let received = frames.map(accept).count();
         let due = std::iter::from_fn(|| self.forwarder.take_due(now())).take(2 * BATCH);
         self.forwarder.overruns += due.filter(|frame| self.port.send(frame).is_err()).count() as u64;
         if received < BATCH && self.forwarder.toxics.is_idle() {

@@ -64,10 +64,10 @@ impl ProjectFiles {
         ProjectFiles { root: root.into(), root_of_nodes: root.into(), modified, folders: BTreeMap::new() }
     }
 
-    pub fn use_copy(&mut self, copy: &PrivateCopy) {
-        if let Ok(below) = self.root.strip_prefix(&copy.original) {
-            self.root_of_nodes = copy.path.join(below);
-        }
+    /// The copy of the project comes before that of a folder around it.
+    pub fn use_copies(&mut self, copies: &[PrivateCopy]) {
+        let in_copy = |copy: &PrivateCopy| Some(copy.path.join(self.root.strip_prefix(&copy.original).ok()?));
+        self.root_of_nodes = copies.iter().find_map(in_copy).unwrap_or_else(|| self.root.clone());
     }
 
     /// The time that programs see for the file at this real path, if it is pinned.

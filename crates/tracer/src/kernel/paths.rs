@@ -1,7 +1,7 @@
 //! Resolves the paths in a thread's system call as the thread itself would.
 
 use std::ffi::OsString;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
@@ -86,6 +86,12 @@ impl ThreadPath {
 
     pub fn stat(&self, flags: OFlags) -> Option<Stat> {
         rustix::fs::fstat(self.open(flags)?).ok()
+    }
+
+    /// The path without symbolic links, if the file exists.
+    pub fn real_path(&self) -> Option<PathBuf> {
+        let file = self.open(OFlags::empty())?;
+        std::fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).ok()
     }
 
     /// The last component, in its directory.

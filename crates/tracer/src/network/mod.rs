@@ -76,7 +76,7 @@ use self::host::Host;
 use self::http::HttpFaults;
 use self::link::Links;
 use self::lookups::Lookups;
-use self::outside::OutsideHosts;
+use self::outside::OutsideAccess;
 use self::poller::{Poller, Watched};
 use self::sockets::{SocketId, Sockets};
 use self::topology::{Peers, Topology};
@@ -107,12 +107,10 @@ pub(crate) struct Network {
     held_data: BTreeSet<HeldData>,
     toxics: Vec<FlowToxic>,
     pub lookups: Lookups,
-    pub outside_hosts: OutsideHosts,
+    pub outside: OutsideAccess,
     stand_ins: Option<crate::stand_ins::StandIns>,
     /// The nodes to which new connections of other nodes have their TLS opened.
     pub opened_tls: BTreeSet<NodeIndex>,
-    /// Whether nodes reach only the Unix sockets that programs of this world have bound.
-    pub refuses_outside_sockets: bool,
     clients: Clients,
     sockets: Sockets,
     /// The node that has bound each Unix socket.
@@ -169,10 +167,9 @@ impl Network {
             held_data: BTreeSet::new(),
             toxics: Vec::new(),
             lookups: Lookups::default(),
-            outside_hosts: OutsideHosts::default(),
+            outside: OutsideAccess::default(),
             stand_ins: None,
             opened_tls: BTreeSet::new(),
-            refuses_outside_sockets: false,
             clients: Clients::default(),
             sockets: Sockets::new(host_count),
             unix_sockets: BTreeMap::new(),

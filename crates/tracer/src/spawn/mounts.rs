@@ -10,11 +10,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::host::{EMPTY_FOLDER, about};
-use crate::data::{HOME, PrivateCopy, Program, ProjectView};
+use crate::data::{HOME, Program, ProjectView, WritableFiles};
 use crate::project::{FIXED_PATH, ProjectPath};
 
 /// Programs see this folder empty, because the limits and the usage in it are those of assize.
 const CONTROL_GROUPS: &str = "/sys/fs/cgroup";
+/// Each node has its own of these, with this name in its folder.
+const TEMPORARY_FOLDERS: [(&str, &str); 2] = [("/tmp", ".tmp"), ("/dev/shm", ".shm")];
 
 /// One step towards a program's view of the files.
 pub(crate) enum Mount {
@@ -74,7 +76,7 @@ pub(crate) fn mounts(
     }
     mounts.extend(home_mounts(folder)?);
     let words = words(program, inherited);
-    for (shared, private) in [("/tmp", ".tmp"), ("/dev/shm", ".shm")] {
+    for (shared, private) in TEMPORARY_FOLDERS {
         let private = Path::new("nodes").join(host).join(private);
         std::fs::create_dir_all(folder.join(&private))?;
         let Some(needed) = needed_below(Path::new(shared), program, &words) else { continue };
@@ -101,22 +103,38 @@ pub(super) fn add_project(mounts: &mut Vec<Mount>, project: &ProjectPath) {
     mounts.splice(after_home..after_home, added);
 }
 
-/// The steps that come before all others, so that every path to a user's folder leads to the same files.
-pub(super) fn private_copy_mounts(run_folder: &Path, copies: &[PrivateCopy], view: ProjectView) -> Vec<Mount> {
+/// Makes the machine read-only, except for these files. That comes before all other steps, so that every path to a
+/// user's folder leads to the same files.
+pub(super) fn add_view(mounts: &mut Vec<Mount>, run_folder: &Path, writable: &WritableFiles, view: ProjectView) {
     // A program that goes through the project's files would find all of them again in the run folder.
-    let covers = copies.iter().map(|copy| Mount::Bind(about(run_folder).join(EMPTY_FOLDER), copy.path.clone()));
+    let covers = writable.copies.iter().map(|it| Mount::Bind(about(run_folder).join(EMPTY_FOLDER), it.path.clone()));
     if view == ProjectView::Original {
-        return covers.collect();
+        mounts.splice(..0, covers);
+        return;
     }
-    let mut opened = Vec::from_iter(copies.iter().enumerate().map(|(slot, copy)| Mount::Open(copy.path.clone(), slot)));
-    opened.extend(covers);
-    let mut attached =
-        Vec::from_iter(copies.iter().enumerate().map(|(slot, copy)| Mount::Attach(slot, copy.original.clone())));
-    if copies.iter().any(|copy| run_folder.starts_with(&copy.original)) {
-        opened.push(Mount::Open(run_folder.into(), copies.len()));
-        attached.push(Mount::Attach(copies.len(), run_folder.into()));
+    let mut first = Vec::new();
+    let mut slots = 0..;
+    let mut open = |first: &mut Vec<Mount>, source: &Path| {
+        let slot = slots.next().expect("the numbers do not end");
+        first.push(Mount::Open(source.into(), slot));
+        slot
+    };
+    let mut shown = BTreeMap::from_iter(writable.copies.iter().map(|it| (&*it.original, open(&mut first, &it.path))));
+    first.extend(covers);
+    let allowed = Vec::from_iter(writable.allowed.iter().map(PathBuf::as_path).filter(|path| path.parent().is_some()));
+    shown.extend(allowed.iter().chain([&run_folder]).map(|path| (*path, open(&mut first, path))));
+    // The program's own `/tmp` hides those of the machine.
+    for path in allowed.iter().filter(|path| TEMPORARY_FOLDERS.iter().any(|(folder, _)| path.starts_with(folder))) {
+        mounts.extend(Vec::from_iter(path.ancestors().skip(1)).into_iter().rev().map(|it| Mount::Folder(it.into())));
+        mounts.push(if path.is_dir() { Mount::Folder(path.into()) } else { Mount::File(path.into()) });
+        mounts.push(Mount::Attach(open(&mut first, path), path.into()));
     }
-    opened.into_iter().chain(attached).collect()
+    if !writable.allowed.iter().any(|path| path == Path::new("/")) {
+        first.push(Mount::ReadOnly { target: "/".into(), with_submounts: true });
+    }
+    // An outer folder comes before an inner one, which it would hide.
+    first.extend(shown.into_iter().map(|(path, slot)| Mount::Attach(slot, path.into())));
+    mounts.splice(..0, first);
 }
 
 /// A `/dev/ptmx` that is a mount, as under LXC, would go on making terminals in the old `/dev/pts`.

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use super::container::{self, PID_BELOW_INIT};
 use super::host::{USERS_OF_NODES, USERS_WITH_CALLERS_HOME};
-use super::mounts::{Mount, add_project, mounts, private_copy_mounts};
-use crate::data::{BYTECODE_FOLDER, Container, HOME, PrivateCopy, Program, ProgramId, ProjectView};
+use super::mounts::{Mount, add_project, add_view, mounts};
+use crate::data::{BYTECODE_FOLDER, Container, HOME, Program, ProgramId, ProjectView, WritableFiles};
 use crate::kernel::PidFd;
 use crate::process::ResourceLimits;
 use crate::project::ProjectPath;
@@ -86,8 +86,8 @@ impl Sandbox {
     }
 
     /// Shows either the user's folders or their copies, at the paths of the former.
-    pub fn choose_view(&mut self, run_folder: &Path, copies: &[PrivateCopy], view: ProjectView) {
-        self.mounts.splice(..0, private_copy_mounts(run_folder, copies, view));
+    pub fn choose_view(&mut self, run_folder: &Path, writable: Option<&WritableFiles>, view: ProjectView) {
+        writable.into_iter().for_each(|writable| add_view(&mut self.mounts, run_folder, writable, view));
     }
 
     /// Mounts the project at its fixed path, and writes that into the variables.

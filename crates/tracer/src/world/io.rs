@@ -97,16 +97,10 @@ impl World {
         Ok(self.with_network(|network, env| network.connect_for_caller(env, NodeIndex(node), port))?.into())
     }
 
-    /// From now on, nodes reach only the Unix sockets that programs of this world have bound. The
-    /// clients' node keeps those of the machine.
-    pub fn refuse_outside_sockets(&mut self) {
-        self.network.refuses_outside_sockets = true;
-    }
-
     /// The names, TCP addresses and refused Unix sockets outside the world that nodes have tried since
     /// the last call.
     pub fn take_outside_hosts(&mut self) -> Vec<String> {
-        self.network.outside_hosts.take()
+        self.network.outside.take_recent()
     }
 
     /// Identifies the network namespace of a node, which [`set_networks`](World::set_networks) replaces.

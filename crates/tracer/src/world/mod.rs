@@ -23,7 +23,7 @@ use fault::{MachineRule, SlowCpu, Throttling};
 
 use crate::arch::Processor;
 use crate::control::lifecycle;
-use crate::data::{Event, MachineFaultStats, Options, PrivateCopy, ProgramId};
+use crate::data::{Event, MachineFaultStats, Options, ProgramId, WritableFiles};
 use crate::disk::Storage;
 use crate::handlers::project_files::ProjectFiles;
 use crate::handlers::python_hook::PythonHook;
@@ -58,7 +58,8 @@ pub struct World {
     /// See [`World::isolate_from_checkout`].
     project_path: Option<ProjectPath>,
     project_files: Option<ProjectFiles>,
-    private_copies: Vec<PrivateCopy>,
+    /// `None` while programs may change all files.
+    writable_files: Option<WritableFiles>,
     /// See [`World::run_nodes_as`].
     user_of_nodes: Option<String>,
     rights_of_nodes: Option<Credentials>,
@@ -111,7 +112,7 @@ impl World {
             starts_tests_as_children: false,
             project_path: None,
             project_files: None,
-            private_copies: Vec::new(),
+            writable_files: None,
             user_of_nodes: None,
             rights_of_nodes: None,
             caches_bytecode: false,

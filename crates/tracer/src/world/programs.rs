@@ -255,7 +255,7 @@ impl World {
 
     fn start_on_host(&mut self, node: NodeIndex, program: &Program, streams: &Streams) -> io::Result<ProgramId> {
         let mut sandbox = self.host_sandbox(node, program)?;
-        sandbox.choose_view(&self.options.folder, &self.private_copies, ProjectView::Private);
+        sandbox.choose_view(&self.options.folder, self.writable_files.as_ref(), ProjectView::Private);
         if let Some(name) = &self.user_of_nodes
             && !self.storage.is_client_node(node)
         {

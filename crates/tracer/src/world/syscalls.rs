@@ -10,6 +10,7 @@ use rustix::io::Errno;
 
 use super::World;
 use crate::arch::nr::*;
+use crate::data::RefusedAccess;
 use crate::disk::{Caller, handlers as disk};
 use crate::handlers::open::{self, OpenCall, OpenTarget};
 use crate::handlers::{
@@ -262,6 +263,12 @@ impl World {
             && self.processes.is_under_test(&self.processes[call.thread])
         {
             disk::check_permissions_on_host(call, &mut self.storage, rights, &self.options.folder)?;
+        }
+        if self.writable_files.is_some()
+            && call.credentials().is_none()
+            && let Some(path) = disk::read_only_target(call)
+        {
+            self.network.outside.refuse(RefusedAccess::Write(path));
         }
         if let Some(mut files) = disk::ContainerFiles::from_call(call, &mut self.storage, &self.processes) {
             files.before_call(call)?;

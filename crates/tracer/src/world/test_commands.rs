@@ -36,14 +36,17 @@ impl World {
         let streams = Streams::logged(&program.log)?;
         let id = if self.starts_tests_as_children {
             let mut sandbox = self.child_sandbox(node, program, &inherited_environment())?.isolated();
-            sandbox.choose_view(&self.options.folder, &self.private_copies, view);
+            sandbox.choose_view(&self.options.folder, self.writable_files.as_ref(), view);
             self.spawn(node, program, &sandbox, &streams)?
         } else {
             let mut sandbox = self.host_sandbox(node, program)?;
-            sandbox.choose_view(&self.options.folder, &self.private_copies, view);
+            sandbox.choose_view(&self.options.folder, self.writable_files.as_ref(), view);
             sandbox.show_callers_home();
             self.start_in_sandbox(node, program, sandbox, &streams)?
         };
+        if view == ProjectView::Original {
+            self.network.outside.exempt(id);
+        }
         if let Some(first) = self.processes.live_thread(self.processes.program(id).main) {
             self.inspection.functions.tests.add_program(first);
         }

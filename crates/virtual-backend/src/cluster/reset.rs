@@ -48,7 +48,7 @@ impl VirtualCluster<'_> {
             Some((supervisor, world)) => supervisor.prepare_resets(world, &data.folder)?,
             None => NodeId::all(self.nodes()).try_for_each(|node| data.save_node(node, &self.node_folder(node)))?,
         }
-        shared.private_copies.iter().try_for_each(|copies| copies.save(&data.folder).map(drop))?;
+        shared.sandbox.iter().try_for_each(|copies| copies.save(&data.folder).map(drop))?;
         shared.reset_data = Some(data);
         Ok(())
     }
@@ -117,7 +117,7 @@ impl VirtualCluster<'_> {
         let saved = shared.reset_data.as_ref().zip(shared.world.world_mut());
         let (data, world) = saved.ok_or_else(|| io::Error::other("their data was not saved"))?;
         world.reset_nodes();
-        if let Some(copies) = &mut shared.private_copies {
+        if let Some(copies) = &mut shared.sandbox {
             copies.begin_anew(Some(&data.folder), world)?;
         }
         match &mut self.supervisor {

@@ -14,8 +14,8 @@ use tracer::World;
 use super::VirtualCluster;
 use crate::cost::CostPart;
 use crate::database_files;
-use crate::private_copies::PrivateCopies;
 use crate::reset_data::NODE_FOLDERS;
+use crate::sandbox::VirtualSandbox;
 
 impl ServiceSandbox for VirtualCluster<'_> {
     fn services(&self) -> Vec<RunningService> {
@@ -39,7 +39,7 @@ impl ServiceSandbox for VirtualCluster<'_> {
         let node = NodeId::all(self.running.len()).find(|node| node.to_string() == service);
         let folders = node.into_iter().flat_map(|node| NODE_FOLDERS.map(|name| self.node_folder(node).join(name)));
         let own = folders.flat_map(|folder| database_files::find(&folder, &|_| false));
-        own.chain(shared.private_copies.iter().flat_map(PrivateCopies::database_files)).collect()
+        own.chain(shared.sandbox.iter().flat_map(VirtualSandbox::database_files)).collect()
     }
 
     fn announce_change(&mut self, file: &Path) -> Result<(), String> {

@@ -9,6 +9,9 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use testbed::sandbox::file_copy::{FileCopier, is_folder, sorted_names};
+use testbed::sandbox::overlay::{Overlay, WORK_FOLDER, remove_unchanged, remove_whiteouts};
+
 use crate::images::{Image, create_folders};
 use base::io_error::at;
 use tracer::{FileOwner, World};
@@ -16,8 +19,6 @@ use tracer::{FileOwner, World};
 use super::host_paths;
 use super::saved_disk::SavedDisk;
 use super::source_files::SourceFiles;
-use crate::file_copy::{FileCopier, is_folder, sorted_names};
-use crate::overlay::{Overlay, WORK_FOLDER, remove_unchanged, remove_whiteouts};
 
 /// The folder of `/etc/hosts`, secrets and the like. It is removed after the run.
 pub(super) const GENERATED: &str = "generated";

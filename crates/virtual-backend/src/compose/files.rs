@@ -30,7 +30,7 @@ pub(super) fn assign(
     let machines = folders.iter().map(|data| MachineDisk::new(data.clone())).collect();
     let mut placement = Placement {
         project,
-        copied: paths_to_copy(project),
+        copied: paths_to_copy(project, &[]),
         copy_names: BTreeMap::new(),
         shared: BTreeMap::new(),
         machines,

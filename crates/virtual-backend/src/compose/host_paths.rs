@@ -7,11 +7,10 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use base::Fingerprint;
-use deployments::compose::holds_runs;
 use rustix::fs::Access;
+use sut::holds_runs;
+use testbed::sandbox::file_copy::{FileCopier, is_folder, sorted_names};
 use tracer::FileOwner;
-
-use crate::file_copy::{FileCopier, is_folder, sorted_names};
 
 /// A larger read-only mount is not copied for the sake of its owners: each run would pay for it.
 const MAX_COPIED_FILES: usize = 1_000;

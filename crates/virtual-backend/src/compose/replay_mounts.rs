@@ -4,11 +4,11 @@
 use std::fs;
 use std::path::Path;
 
+use testbed::sandbox::file_copy::{is_folder, sorted_names};
 use tracer::{BYTECODE_FOLDER, ContainerMount, World};
 
 use super::disk::{InitialFile, MachineDisk};
 use super::service::ServiceSpec;
-use crate::file_copy::{is_folder, sorted_names};
 
 /// The folder in a data folder that has the stand-in for each tmpfs.
 const TMPFS: &str = "tmpfs";

@@ -8,9 +8,8 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
+use testbed::sandbox::file_copy::{FileCopier, copy_attributes, is_folder, sorted_names};
 use tracer::{FileOwner, World};
-
-use crate::file_copy::{FileCopier, copy_attributes, is_folder, sorted_names};
 
 const DESCRIPTION: &str = "disk.json";
 const FILES: &str = "data";

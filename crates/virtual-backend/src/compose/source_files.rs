@@ -12,15 +12,17 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime};
 
 use base::Fingerprint;
-use deployments::compose::{ComposeProject, holds_runs, resolve_path};
+use deployments::compose::{ComposeProject, resolve_path};
 use runner::SdkMount;
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps};
+use sut::holds_runs;
+use testbed::sandbox::file_copy::{is_folder, sorted_names};
+use testbed::sandbox::project::{is_generated, is_installation};
 use tracer::World;
 
 use super::disk::{InitialFile, MachineDisk};
 use super::service::ServiceSpec;
-use crate::checkout::{is_generated, is_installation, time_of_sources};
-use crate::file_copy::{is_folder, sorted_names};
+use crate::checkout::time_of_sources;
 
 #[derive(Default)]
 pub(super) struct SourceFiles {

@@ -8,8 +8,7 @@ use std::{fs, io};
 use base::Fingerprint;
 use runner::RunPlan;
 use runner::folder::Folder;
-
-use crate::file_copy::sorted_names;
+use testbed::sandbox::file_copy::sorted_names;
 
 /// Each run has other values for these placeholders, and a server may derive its answers from them.
 const THROWAWAY_VALUES: [&str; 2] = ["secret", "tls"];

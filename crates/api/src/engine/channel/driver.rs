@@ -110,7 +110,6 @@ impl Driver for ApiDriver {
         DriverProperties {
             only_workload: Some((NAME, NAME)),
             has_script: true,
-            needs_closed_nodes: true,
             default_target: Some("any"),
             default_timeout: Some(Duration::from_secs(10)),
             ..DriverProperties::default()

@@ -27,6 +27,8 @@ use crate::recording::analysis::second_user::{self, UserEvidence};
 use crate::results::record::ledger::TestLedger;
 use crate::results::record::replay_summary::ReplaySummary;
 
+const RECORD_ITS_CALLS: &str = "Record with that host in `system.allow_hosts`";
+
 /// Fills in the steps of the replay's file. Unless `keeps_ignored`, it also chooses what is compared. The
 /// ledger gets the writes that cannot be tested.
 pub(crate) async fn learn(
@@ -317,7 +319,7 @@ fn assign_jobs(replay: &mut Replay, watched: &[WatchedStep]) {
     }
 }
 
-/// The writes that do not replay, and those to a port that no service publishes.
+/// The writes that do not replay or lack an outside host, and those to a port that no service publishes.
 fn leave_out(replay: &Replay, watched: &[WatchedStep], ledger: &mut TestLedger) {
     let recording = &replay.recording;
     for (index, step) in recording.steps.iter().enumerate() {
@@ -326,6 +328,13 @@ fn leave_out(replay: &Replay, watched: &[WatchedStep], ledger: &mut TestLedger) 
             && let Some(mismatch) = explained_mismatch(replay, watched, index)
         {
             ledger.leave_out(&step.name, &format!("it does not replay; likely cause: {}", mismatch.cause(recording)));
+        }
+    }
+    for index in replay.file.writes() {
+        // A search cannot count the effects of a call that goes nowhere, even if the write succeeds without it.
+        if let Some(host) = watched[index].activity.outside_hosts.iter().find(|host| !host.starts_with("unix:")) {
+            let reason = format!("it calls an outside host ({host}) that has no stand-in. {RECORD_ITS_CALLS}");
+            ledger.leave_out(&recording.steps[index].name, &reason);
         }
     }
     let own_host = recording.steps[0].host();

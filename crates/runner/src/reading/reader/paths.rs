@@ -207,7 +207,7 @@ pub(super) fn kind_of(setting: &str, registry: &Registry) -> Option<TextKind> {
         ["build", "command" | "inputs"] => TextKind::Command,
         ["system", "bin" | "path" | "python"] | ["system", "requires", "file"] | ["faults", _, "bin"] => TextKind::Path,
         ["system", "file" | "images" | "input" | "folders" | "manifests"] => TextKind::File,
-        ["system", "outside_ca" | "stand_ins"] => TextKind::File,
+        ["system", "allow_paths" | "outside_ca" | "stand_ins"] => TextKind::File,
         ["client", "ca" | "cert" | "key" | "python"] | ["client", "tls", "ca"] => TextKind::Path,
         ["system", "start" | "actions", _] | ["system", "actions", _, "command"] => TextKind::Command,
         ["system", "ready" | "leader" | "replica", "command"] | ["system", "replica", "log"] => TextKind::Command,

@@ -27,7 +27,7 @@ pub(crate) use self::listing::list_directory;
 pub(crate) use self::mappings::{map_shared, msync, unprotect};
 pub(crate) use self::names::{create_name, remove_name, rename};
 pub(crate) use self::open::{get_file_flags, open_on_disk, open_variant};
-pub(crate) use self::permissions::{check_permissions, check_permissions_on_host};
+pub(crate) use self::permissions::{check_permissions, check_permissions_on_host, read_only_target};
 pub(crate) use self::splice::{check_copy_source, copy};
 pub(crate) use self::stat::{stat, statfs, statx};
 pub(crate) use self::syncs::{fsync, sync, sync_file_range, syncfs};

@@ -4,10 +4,10 @@
 //! The kernel would allow them, because programs may really override all modes. The tracer checks a
 //! file and its folder, but not the folders above, nor reads of installed programs and libraries.
 
-use std::path::{Component, Path};
+use std::path::{Component, Path, PathBuf};
 
 use libc::{F_OK, R_OK, W_OK, X_OK};
-use rustix::fs::OFlags;
+use rustix::fs::{FileType, OFlags, StatVfsMountFlags};
 use rustix::io::Errno;
 
 use super::arguments::PathArgument;
@@ -25,6 +25,7 @@ const SHARED_MEMORY: &str = "/dev/shm";
 /// Outside containers, the other devices and the kernel's settings are those of the machine.
 const UNCHECKED_ON_HOST: [&str; 6] = ["/proc", "/dev/fd", "/dev/pts", "/dev/stderr", "/dev/stdin", "/dev/stdout"];
 const KERNEL_SETTINGS: &str = "/proc/sys";
+const NODE_FOLDERS: &str = "/srv/nodes";
 const READABLE: [&str; 2] = ["/usr", "/lib"];
 
 /// What a call does with a path.
@@ -71,6 +72,34 @@ pub(crate) fn check_permissions_on_host(
     let is_allowed =
         storage.acts_as_owner(credentials, &stat) || (!changes_mode && storage.may_write(credentials, &stat));
     if is_allowed { Ok(()) } else { Err(Errno::PERM) }
+}
+
+/// The file or folder that a call is about to change in vain, because it is on a read-only mount.
+pub(crate) fn read_only_target(call: &Syscall) -> Option<PathBuf> {
+    let changes = |path_use: &PathUse| match *path_use {
+        PathUse::Access(rights) => rights & W_OK != 0 && is_opening(call),
+        PathUse::Enter => false,
+        _ => true,
+    };
+    // Most writes go to the node's own folders.
+    let may_be_read_only = |path: &Path| !is_below(path, &UNCHECKED) && !path.starts_with(NODE_FOLDERS);
+    let (argument, path_use) = used_paths(call).into_iter().find(|(_, path_use)| changes(path_use))?;
+    let path = checked_path(call, argument, &may_be_read_only)?;
+    let folder = ThreadPath { tid: path.tid, path: path.path.parent()?.into() };
+    let (checked, target) = match (path_use, path.real_path()) {
+        // Programs create folders without looking whether they exist.
+        (PathUse::Create, Some(_)) | (PathUse::Access(_) | PathUse::Remove, None) => return None,
+        (PathUse::Access(_) | PathUse::OpenOrCreate(_), Some(real)) => (&path, real),
+        _ => (&folder, folder.real_path()?.join(path.path.file_name()?)),
+    };
+    let file = checked.open(OFlags::empty())?;
+    let kind = FileType::from_raw_mode(rustix::fs::fstat(&file).ok()?.st_mode);
+    let is_read_only = rustix::fs::fstatvfs(&file).ok()?.f_flag.contains(StatVfsMountFlags::RDONLY);
+    (is_read_only && (kind.is_file() || kind.is_dir())).then_some(target)
+}
+
+fn is_opening(call: &Syscall) -> bool {
+    matches!(call.number, nr::SYS_open | nr::SYS_openat | nr::SYS_openat2 | nr::SYS_truncate)
 }
 
 /// Whether a path is in a program's own `/tmp`, `/dev/shm` or run folder, and not in a folder of the machine there.

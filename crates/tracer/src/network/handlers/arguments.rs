@@ -9,6 +9,7 @@ use libc::socklen_t;
 use rustix::fs::{FileType, OFlags, Stat};
 use rustix::io::Errno;
 
+use crate::data::RefusedAccess;
 use crate::kernel::paths::read_proc_link;
 use crate::kernel::{Memory, ThreadPath, file_id};
 use crate::network::Network;
@@ -54,25 +55,33 @@ fn unix_socket_path(call: &Syscall, address: &RawAddress) -> Option<ThreadPath> 
 }
 
 /// Keeps Unix sockets from connecting two nodes, although the nodes share a file system, and from
-/// leading out of a closed world.
+/// leading out of the world.
 pub(crate) fn check_unix_peer(call: &Syscall, network: &mut Network, address: &RawAddress) -> Result<(), Errno> {
-    // Commands such as `ready` run on the clients' node in place of another.
-    if call.node == network.client_node {
+    let Some(path) = address.path().filter(|_| !network.outside.is_exempt(call.program)) else { return Ok(()) };
+    // The kernel might find a socket that we do not, through a link in `/proc`.
+    let file = unix_socket_path(call, address).and_then(|path| path.stat(OFlags::empty())).ok_or(Errno::NOENT)?;
+    if !FileType::from_raw_mode(file.st_mode).is_socket() {
         return Ok(());
     }
-    let Some(path) = address.path() else { return Ok(()) };
-    let Some(file) = unix_socket_file(call, address) else {
-        // The kernel might find a socket that we do not, through a link in `/proc`.
-        return if network.refuses_outside_sockets { Err(Errno::NOENT) } else { Ok(()) };
-    };
     match network.unix_sockets.get(&file_id(&file)) {
+        // Commands such as `ready` run on the clients' node in place of another.
+        Some(_) if call.node == network.client_node => Ok(()),
         // As on a network file system. A container finds the socket of another only in a volume that they share.
         Some(owner) if *owner != call.node && call.credentials().is_none() => Err(Errno::CONNREFUSED),
-        None if network.refuses_outside_sockets => {
-            network.outside_hosts.add(format!("unix:{}", String::from_utf8_lossy(path)));
+        Some(_) => Ok(()),
+        None if [Some(file), unix_socket_folder(call, address)]
+            .iter()
+            .flatten()
+            .any(|it| network.outside.allows(it)) =>
+        {
+            Ok(())
+        }
+        None => {
+            network.outside.add_recent(format!("unix:{}", String::from_utf8_lossy(path)));
+            let real = unix_socket_path(call, address).and_then(|path| path.real_path());
+            real.into_iter().for_each(|path| network.outside.refuse(RefusedAccess::Socket(path)));
             Err(Errno::CONNREFUSED)
         }
-        _ => Ok(()),
     }
 }
 

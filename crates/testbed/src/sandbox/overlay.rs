@@ -1,7 +1,7 @@
 //! Shows read-only layers below the files of a folder, with overlayfs. That folder is the upper layer,
 //! so afterwards it has what was changed.
 //!
-//! The mount is in the tracer's namespace, and ends with the process.
+//! The mount is in the caller's namespace, which must not be the machine's, and ends with that.
 
 use std::ffi::CString;
 use std::fs::{self, File};
@@ -13,21 +13,30 @@ use std::path::{Path, PathBuf};
 use rustix::fs::XattrFlags;
 use rustix::mount::{MountFlags, UnmountFlags};
 
-use crate::file_copy::{is_folder, sorted_names};
+use super::file_copy::{is_folder, sorted_names};
 
-/// `xino` gives all files one device number, and `volatile` leaves out the real syncs.
-const OPTIONS: &str = "userxattr,xino=on,volatile";
+/// `xino` gives all files one device number.
+const OPTIONS: &str = "userxattr,xino=on";
 /// Beside the folder. The tracer knows this name.
-pub(crate) const WORK_FOLDER: &str = ".overlay";
+pub const WORK_FOLDER: &str = ".overlay";
 const BTRFS_MAGIC: rustix::fs::FsWord = 0x9123_683e;
 
 /// It is unmounted when it is dropped.
-pub(crate) struct Overlay {
+pub struct Overlay {
     target: PathBuf,
     work: PathBuf,
 }
 
-pub(crate) struct OverlayFolders {
+/// What an `fsync` in an overlay does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Syncs {
+    /// It waits for the disk, as it would outside. Otherwise a load would measure a faster system than the user's.
+    Real,
+    /// Nothing, because the tracer simulates the disk.
+    Skipped,
+}
+
+pub(super) struct OverlayFolders {
     pub upper: PathBuf,
     /// On the same mount. It exists as long as the overlay does.
     pub work: PathBuf,
@@ -38,7 +47,8 @@ impl Overlay {
     /// Mounts it on its upper layer, as the disk of a machine. The tracer knows those files by their device.
     pub fn mount_as_disk(folder: &Path, layers: &[PathBuf]) -> io::Result<Overlay> {
         let work = folder.with_file_name(WORK_FOLDER);
-        let overlay = Overlay::mount(OverlayFolders { upper: folder.into(), work, target: folder.into() }, layers)?;
+        let folders = OverlayFolders { upper: folder.into(), work, target: folder.into() };
+        let overlay = Overlay::mount(folders, layers, Syncs::Skipped)?;
         let device = folder.metadata()?.dev();
         for entry in fs::read_dir(folder)? {
             if entry?.metadata()?.dev() != device {
@@ -49,7 +59,8 @@ impl Overlay {
     }
 
     /// Earlier layers hide later ones.
-    pub fn mount(OverlayFolders { upper, work, target }: OverlayFolders, layers: &[PathBuf]) -> io::Result<Overlay> {
+    pub(super) fn mount(folders: OverlayFolders, layers: &[PathBuf], syncs: Syncs) -> io::Result<Overlay> {
+        let OverlayFolders { upper, work, target } = folders;
         let overlay = Overlay { target, work };
         fs::create_dir(&overlay.work)?;
         // Without these the mount would succeed, and later calls would fail.
@@ -61,7 +72,10 @@ impl Overlay {
         // A real path may have commas and colons.
         let path = |file: &File| format!("/proc/self/fd/{}", file.as_raw_fd());
         let lower_paths = Vec::from_iter(lower.iter().map(path)).join(":");
-        let options = format!("lowerdir={lower_paths},upperdir={},workdir={},{OPTIONS}", path(&upper), path(&work));
+        let mut options = format!("lowerdir={lower_paths},upperdir={},workdir={},{OPTIONS}", path(&upper), path(&work));
+        if syncs == Syncs::Skipped {
+            options += ",volatile";
+        }
         rustix::mount::mount(
             "overlay",
             &overlay.target,
@@ -97,7 +111,7 @@ fn make_removable(folder: &Path) -> io::Result<()> {
 }
 
 /// An overlay marks a removed file with a character device.
-pub(crate) fn remove_whiteouts(folder: &Path) {
+pub fn remove_whiteouts(folder: &Path) {
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         match entry.file_type() {
             Ok(kind) if kind.is_dir() => remove_whiteouts(&entry.path()),
@@ -108,7 +122,7 @@ pub(crate) fn remove_whiteouts(folder: &Path) {
 }
 
 /// Removes the files that are as in the layer, and the layer's folders that are empty then.
-pub(crate) fn remove_unchanged(copy: &Path, original: &Path) {
+pub fn remove_unchanged(copy: &Path, original: &Path) {
     for entry in fs::read_dir(copy).into_iter().flatten().flatten() {
         let path = entry.path();
         let original = original.join(entry.file_name());
@@ -122,7 +136,7 @@ pub(crate) fn remove_unchanged(copy: &Path, original: &Path) {
 }
 
 /// Whether the copy of a file or a link is still as its original.
-pub(crate) fn is_unchanged(copy: &Path, original: &Path) -> bool {
+pub fn is_unchanged(copy: &Path, original: &Path) -> bool {
     let (Ok(new), Ok(old)) = (copy.symlink_metadata(), original.symlink_metadata()) else { return false };
     let is_same_link = new.is_symlink() && copy.read_link().ok() == original.read_link().ok();
     is_same_link || (new.len(), new.mtime(), new.mtime_nsec()) == (old.len(), old.mtime(), old.mtime_nsec())

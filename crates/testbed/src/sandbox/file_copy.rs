@@ -11,8 +11,11 @@ use base::io_error::at;
 use rustix::buffer::spare_capacity;
 use rustix::fs::{CWD, FileType, Mode, SeekFrom, XattrFlags};
 
+/// Remembers the hard links among the files that it has copied.
 #[derive(Default)]
-pub(crate) struct FileCopier {
+pub struct FileCopier {
+    /// Whether the copies get the owners of their originals, which needs root.
+    keeps_owners: bool,
     /// The first copy of each file with several names, by its device and inode.
     linked: BTreeMap<(u64, u64), PathBuf>,
     /// Whether any copy has got a second name.
@@ -20,6 +23,11 @@ pub(crate) struct FileCopier {
 }
 
 impl FileCopier {
+    /// By default, the copies belong to the caller.
+    pub fn new(keeps_owners: bool) -> FileCopier {
+        FileCopier { keeps_owners, ..FileCopier::default() }
+    }
+
     /// Copies what `to` lacks, as if `from` were the lower layer of an overlay.
     pub fn copy_missing(&mut self, from: &Path, to: &Path) -> io::Result<()> {
         let source = from.symlink_metadata().map_err(|error| at(from, error))?;
@@ -29,6 +37,7 @@ impl FileCopier {
             Err(_) if source.is_dir() => {
                 fs::create_dir(to).map_err(|error| at(to, error))?;
                 self.copy_children(from, to)?;
+                self.copy_owner(&source, to);
                 copy_attributes(from, to)
             }
             Err(_) => self.copy_file(from, to, source.modified()?),
@@ -59,7 +68,15 @@ impl FileCopier {
             },
             _ => Ok(()),
         };
+        self.copy_owner(&source, to);
         copied.map_err(|error| at(from, error))
+    }
+
+    /// Gives a copy the owner of its original, if that is wanted. In a container, the owner may have no id.
+    pub fn copy_owner(&self, source: &Metadata, to: &Path) {
+        if self.keeps_owners {
+            let _ = std::os::unix::fs::lchown(to, Some(source.uid()), Some(source.gid()));
+        }
     }
 
     fn earlier_copy(&mut self, source: &Metadata, to: &Path) -> Option<PathBuf> {
@@ -84,14 +101,18 @@ fn copy_content(from: &Path, to: &Path, modified: SystemTime) -> io::Result<()> 
         end = rustix::fs::seek(&source, SeekFrom::Hole(start))?;
         rustix::fs::seek(&source, SeekFrom::Start(start))?;
         rustix::fs::seek(&copy, SeekFrom::Start(start))?;
-        tracer::uninterrupted(|| io::copy(&mut (&source).take(end - start), &mut copy))?;
+        match io::copy(&mut (&source).take(end - start), &mut copy) {
+            // The tracer has a timer, whose signal interrupts a long copy.
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => end = rustix::fs::tell(&copy)?,
+            copied => drop(copied?),
+        }
     }
     copy.set_len(source.metadata()?.len())?;
     copy.set_modified(modified)
 }
 
 /// Copies the mode, and the extended attributes where both file systems have any.
-pub(crate) fn copy_attributes(from: &Path, to: &Path) -> io::Result<()> {
+pub fn copy_attributes(from: &Path, to: &Path) -> io::Result<()> {
     /// Of the list of names, and of a value.
     const MAX_BYTES: usize = 64 << 10;
     let mut names = Vec::<u8>::with_capacity(MAX_BYTES);
@@ -105,22 +126,23 @@ pub(crate) fn copy_attributes(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 /// Whether it is an overlay's mark of a removed file.
-pub(crate) fn is_whiteout(file: &Metadata) -> bool {
+pub fn is_whiteout(file: &Metadata) -> bool {
     file.file_type().is_char_device() && file.rdev() == 0
 }
 
-pub(crate) fn create_whiteout(path: &Path) -> io::Result<()> {
+/// Creates such a mark.
+pub fn create_whiteout(path: &Path) -> io::Result<()> {
     Ok(rustix::fs::mknodat(CWD, path, FileType::CharacterDevice, Mode::empty(), 0)?)
 }
 
 /// The names in a folder, in order; none if it is no folder.
-pub(crate) fn sorted_names(folder: &Path) -> Vec<std::ffi::OsString> {
+pub fn sorted_names(folder: &Path) -> Vec<std::ffi::OsString> {
     let mut names = Vec::from_iter(fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.file_name()));
     names.sort();
     names
 }
 
 /// Whether it is a folder, and no symbolic link to one.
-pub(crate) fn is_folder(path: &Path) -> bool {
+pub fn is_folder(path: &Path) -> bool {
     path.symlink_metadata().is_ok_and(|metadata| metadata.is_dir())
 }
