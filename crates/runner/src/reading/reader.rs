@@ -104,10 +104,10 @@ impl Registry {
         let read = |source: &PlanSource<'_>| self.read_with(source, &attach, &read_section);
         let plan = read(source).map_err(Redact::redacted)?;
         let plan = testbed_choice::improve(self, plan, source, &read);
-        // Nodes and clients in virtual time inherit no variables, so a search need not pay for redacting them.
+        // In virtual time only nodes without sockets inherit variables, so other searches need not pay for redacting.
         let is_virtual = self.backends.iter().any(|backend| backend.name == plan.backend.name && backend.virtual_time);
         let has_own_commands = ["tests", "build", "api.token_command"].iter().any(|it| plan.settings.has(it));
-        if !is_virtual || has_own_commands {
+        if !is_virtual || has_own_commands || plan.system.transport() == Transport::Stdio {
             secrets::register_inherited(&plan.effective);
         }
         secrets::register_dotenv(source.name, &plan.settings, &plan.effective);
