@@ -64,6 +64,8 @@ fn create_hub() -> io::Result<(Netlink, Bridge)> {
     let hub = Netlink::open()?;
     let port = interface(SWITCH_PORT, "v-switch");
     hub.add_bridge(&interface(BRIDGE, "br0"))?;
+    // Where Docker has loaded `br_netfilter`, each frame would pass this namespace's empty firewall.
+    let _ = fs::write("/proc/sys/net/bridge/bridge-nf-call-iptables", "0");
     hub.add_cable(BRIDGE, &port, &interface(SWITCH_INTERFACE, "switch"), Host(0).mac(), &own_network()?)?;
     hub.bind_port(SWITCH_PORT, None)?;
     hub.set_up(SWITCH_INTERFACE)?;
