@@ -12,13 +12,14 @@ use crate::pipes::PipedProcesses;
 /// that need them are refused.
 pub(crate) enum ProgramHost {
     Virtual(Box<World>),
-    WallClock { pipes: PipedProcesses, nodes: usize, running: Vec<Option<ProgramId>> },
+    WallClock { pipes: Box<PipedProcesses>, nodes: usize, running: Vec<Option<ProgramId>> },
 }
 
 impl ProgramHost {
     /// A host with ordinary processes, which are tagged with `run` for the clean-up.
     pub(crate) fn wall_clock(nodes: usize, run: testbed::RunTag, sandbox: testbed::sandbox::Sandbox) -> ProgramHost {
-        ProgramHost::WallClock { pipes: PipedProcesses::new(run, sandbox), nodes, running: vec![None; nodes] }
+        let pipes = Box::new(PipedProcesses::new(run, sandbox));
+        ProgramHost::WallClock { pipes, nodes, running: vec![None; nodes] }
     }
 
     pub(crate) fn now(&self) -> Time {
