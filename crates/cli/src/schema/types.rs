@@ -81,7 +81,7 @@ const TYPES: &[(&[JsonType], &[&str])] = &[
             "list of texts",
         ],
     ),
-    (&[Array, Boolean], &["a list of hosts, or `true` for all"]),
+    (&[Array, Boolean], &["a list of hosts, or `true` for all", "list of kinds, `true` or `false`"]),
     (&[Boolean], &["`true` or `false`", "true or false"]),
     (&[Integer], &["0 or 1", "a whole number", "an odd number", "whole number"]),
     (&[Number], &["a number", "a number between 0 and 1", "number"]),
