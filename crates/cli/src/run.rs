@@ -160,9 +160,19 @@ struct Series<'a> {
 }
 
 impl Series<'_> {
-    fn run_once(&self, seed: Option<u64>, full_summary: bool) -> Exit {
+    fn read_plan(&self, seed: Option<u64>) -> Result<runner::RunPlan, plan::Diagnostics> {
         let source = PlanSource { name: self.name, text: self.text, set: self.set, seed };
-        let mut plan = match run::read_plan(&source) {
+        let plan = run::read_plan(&source)?;
+        if self.options.test_name.is_none() || plan.backend.name != local_backend::AUTO.name {
+            return Ok(plan);
+        }
+        // The pytest that has started this run stays in the machine's network.
+        let set = [self.set, &[("testbed".into(), local_backend::LOOPBACK.name.into())]].concat();
+        run::read_plan(&PlanSource { set: &set, ..source })
+    }
+
+    fn run_once(&self, seed: Option<u64>, full_summary: bool) -> Exit {
+        let mut plan = match self.read_plan(seed) {
             Ok(plan) => plan,
             Err(diagnostics) => return failed(&RunError::Plan(diagnostics)),
         };
