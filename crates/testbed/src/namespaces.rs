@@ -384,7 +384,10 @@ impl Testbed for Namespaces {
     }
 
     fn tap(&self) -> Option<std::io::Result<PacketTap>> {
-        Some(PacketTap::on_all_interfaces(self.hub.as_ref().filter(|_| self.networks == NodeNetworks::Separate)?))
+        match self.networks {
+            NodeNetworks::Separate => Some(PacketTap::on_all_interfaces(self.hub.as_ref()?)),
+            NodeNetworks::Shared => None,
+        }
     }
 
     fn client_namespace(&self) -> ClientNamespace {

@@ -47,8 +47,11 @@ impl VirtualSandbox {
         let in_copy = |copy: &FolderCopy| {
             let changed = database_files::find(&copy.changes, &belongs_to_tool);
             let changed = changed.iter().filter_map(|path| path.strip_prefix(&copy.changes).ok());
-            let originals = originals.iter().filter(|_| copy.kind == CopyKind::Project);
-            let originals = originals.filter_map(|path| path.strip_prefix(&copy.original).ok());
+            let originals = match copy.kind {
+                CopyKind::Project => originals.as_slice(),
+                CopyKind::Scratch => &[],
+            };
+            let originals = originals.iter().filter_map(|path| path.strip_prefix(&copy.original).ok());
             // The nodes may have removed or replaced one.
             let all = BTreeSet::from_iter(originals.chain(changed));
             Vec::from_iter(all.iter().flat_map(|path| database_files::find(&copy.view.join(path), &|_| true)))

@@ -57,9 +57,11 @@ pub fn masked_word(word: &str) -> String {
         let is_kept = part.strip_suffix('_').is_some_and(is_plain);
         made_up += &if is_kept { part.into() } else { of_same_form(part, &mut rng) };
     }
-    // The version and the variant.
-    for at in [14, 19].into_iter().filter(|_| is_uuid(word)) {
-        made_up.replace_range(at..=at, &word[at..=at]);
+    if is_uuid(word) {
+        // The version and the variant.
+        for at in [14, 19] {
+            made_up.replace_range(at..=at, &word[at..=at]);
+        }
     }
     made_up
 }

@@ -137,7 +137,8 @@ mod tests {
         let mut rng = base::Seed(1).rng();
         for alphabet in [&base62[..16], &base62[..36], &base62[10..], &base62, &format!("{base62}-_")] {
             let mut draw = || alphabet.as_bytes()[rng.below(alphabet.len() as u64) as usize];
-            let missed = (0..1000).filter(|_| !is_random(&[0; 32].map(|_| draw()), 16)).count();
+            let keys = std::iter::repeat_with(|| [0; 32].map(|_| draw())).take(1000);
+            let missed = keys.filter(|key| !is_random(key, 16)).count();
             assert!(missed <= 2, "{missed} of {alphabet}");
         }
     }

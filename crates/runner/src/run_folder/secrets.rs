@@ -86,7 +86,9 @@ fn dotenv_places(plan_file: &str, settings: &EffectivePlan) -> BTreeSet<PathBuf>
     let mut places = BTreeSet::new();
     for path in BTreeSet::from_iter(quoted.chain(words).chain([".", plan_file])).into_iter().map(Path::new) {
         let Ok(metadata) = path.metadata() else { continue };
-        places.extend(path.parent().filter(|_| metadata.is_file()).map(Path::to_path_buf));
+        if metadata.is_file() {
+            places.extend(path.parent().map(Path::to_path_buf));
+        }
         places.insert(path.into());
     }
     places.retain(|place| !SYSTEM_FOLDERS.iter().any(|folder| place.starts_with(folder)));

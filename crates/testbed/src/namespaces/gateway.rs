@@ -166,8 +166,10 @@ impl FrameFilter {
     fn open_relay(&self, protocol: Protocol, at: SocketAddrV4, destination: Option<Destination>) -> io::Result<Relay> {
         let namespace = &self.host.namespace;
         let Some(Destination { host, is_proxied }) = destination else { return self.answer_lookups(namespace, at) };
-        let proxy = self.rules.proxy.as_ref().filter(|_| is_proxied).map(|(proxy, _)| Arc::clone(proxy));
-        let Some(proxy) = proxy else { return relay_to(namespace, protocol, at, host) };
+        let proxy = match &self.rules.proxy {
+            Some((proxy, _)) if is_proxied => Arc::clone(proxy),
+            _ => return relay_to(namespace, protocol, at, host),
+        };
         let listener = namespace.run_inside(|| TcpListener::bind(at))?;
         Relay::for_connections(listener, move |node| proxy.serve(node, at.port(), host.parse().ok()))
     }

@@ -57,7 +57,10 @@ fn unix_socket_path(call: &Syscall, address: &RawAddress) -> Option<ThreadPath> 
 /// Keeps Unix sockets from connecting two nodes, although the nodes share a file system, and from
 /// leading out of the world.
 pub(crate) fn check_unix_peer(call: &Syscall, network: &mut Network, address: &RawAddress) -> Result<(), Errno> {
-    let Some(path) = address.path().filter(|_| !network.outside.is_exempt(call.program)) else { return Ok(()) };
+    if network.outside.is_exempt(call.program) {
+        return Ok(());
+    }
+    let Some(path) = address.path() else { return Ok(()) };
     // The kernel might find a socket that we do not, through a link in `/proc`.
     let file = unix_socket_path(call, address).and_then(|path| path.stat(OFlags::empty())).ok_or(Errno::NOENT)?;
     if !FileType::from_raw_mode(file.st_mode).is_socket() {
