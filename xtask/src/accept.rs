@@ -95,6 +95,12 @@ const STEPS: &[Step] = &[
         run: |acceptance| ignored_tests("tutorials", acceptance),
     },
     Step {
+        name: "twins",
+        promise: "with every pair of commands and variations, no broken system gets exit code 0, and no correct twin gets 1",
+        runs: 1,
+        run: twins,
+    },
+    Step {
         name: "truth",
         promise: "recorder, checker and load engine agree with the truth at full length",
         runs: DEFAULT_RUNS,
@@ -491,6 +497,13 @@ fn checkers(acceptance: &mut Acceptance) -> Result<(), String> {
 fn ignored_tests(module: &str, acceptance: &mut Acceptance) -> Result<(), String> {
     let test = ["test", "--release", "--quiet", "--package", "assize", "--test", "cli"];
     acceptance.expect_cargo(&[&test[..], &[module, "--", "--ignored", "--nocapture"]].concat(), &[]);
+    Ok(())
+}
+
+fn twins(acceptance: &mut Acceptance) -> Result<(), String> {
+    let binary = assize().get_program().to_string_lossy().into_owned();
+    let environment = [(BINARY_VARIABLE, &*binary), ("PYTHONPATH", "suites")];
+    acceptance.misses.extend(step("python3", &["-B", "-m", "twins"], &environment).err());
     Ok(())
 }
 

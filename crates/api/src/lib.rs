@@ -24,6 +24,7 @@ mod script;
 pub mod stores;
 
 pub use self::engine::channel::driver::DRIVER;
+pub use self::engine::file::recording::names_step;
 pub use self::openapi::proposing::pairs::RequestPair;
 pub use self::openapi::proposing::refusals::read_refusal;
 pub use self::recording::analysis::copy::SecretVariable;

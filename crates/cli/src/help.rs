@@ -243,8 +243,9 @@ Example:
 
 /// The end of `assize try --help`.
 pub const TRY: &str = "Use it while you write a plan. It starts the system without load or faults, and prints each \
-request, the raw response, and how the response was understood. It exits with 0 if every operation was answered, and \
-with 2 if not. It checks no consistency. For the workload `api`, it lists the operations that work.
+request, the raw response, and how the response was understood. It exits with 0 if every operation was answered and \
+every action and hook succeeded, and with 2 if not. It checks no consistency. For the workload `api`, it lists the \
+operations that work.
 
 Examples:
   assize try my.toml

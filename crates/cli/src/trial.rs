@@ -97,11 +97,17 @@ fn objection(trial: &Trial) -> Option<String> {
         None if failed > 0 || has_crash => {
             Some(format!("{failed} of {} operations failed; {logs}", trial.exchanges.len()))
         }
-        None => broken_probe(trial).map(|why| format!("{NOT_READY}: {why}")),
+        None => broken_probe(trial).or_else(|| first_gap(trial)).map(|why| format!("{NOT_READY}: {why}")),
     }
 }
 
-/// A probe that works on no node. Single nodes may need more time, and an action may need a special occasion.
+/// The first action, hook or service that has failed, and how a plan accepts that.
+fn first_gap(trial: &Trial) -> Option<String> {
+    let sentence = trial.untested.open().next()?.finding().sentence();
+    Some([vec![sentence], trial.untested.closing_lines()].concat().join("\n"))
+}
+
+/// A probe that works on no node. Single nodes may need more time.
 fn broken_probe(trial: &Trial) -> Option<String> {
     if trial.leaders.as_ref().is_some_and(Vec::is_empty) {
         return Some("no node has passed `system.leader`".into());
@@ -201,6 +207,9 @@ fn show_step(step: &Datum, answer: &Answer) {
     }
     if let Some(failure) = result.get("wrong").and_then(Datum::text) {
         return println!("  check failed: {}", printable(failure));
+    }
+    if let Some(redirect) = result.get("redirect").and_then(Datum::text) {
+        return println!("  no success: {}; if that is right, expect it with `check.status`", printable(redirect));
     }
     let others = step.get("checks").map_or(&[][..], Datum::items).iter().flat_map(describe_checks);
     let checks = Vec::from_iter(until.into_iter().flatten().chain(describe_checks(step)).chain(others));

@@ -5,6 +5,7 @@
 //! - [`http_client`]: a sans-IO client for any [`Exchange`](http_client::Exchange).
 //! - [`protocols`]: the same client over HTTP/2, gRPC and WebSocket.
 //! - [`events`]: responses that are streams, on all of these.
+//! - [`graphql`]: the errors that come with status 200.
 //! - [`http1`], [`http_request`]: parsers of responses and requests.
 //! - [`probe`]: single requests beside the load; [`text`]: keys and values as text.
 
@@ -13,6 +14,7 @@
 pub mod cookies;
 mod driver;
 pub mod events;
+pub mod graphql;
 pub mod http1;
 pub mod http_client;
 pub mod http_request;

@@ -344,6 +344,9 @@ impl<'e, 's, W: Transport> ActiveStage<'e, 's, W> {
         let mut drain_deadline = Time::MAX;
         loop {
             let now = self.engine.network.now();
+            if self.phase == Phase::Load {
+                self.source.set_overtime(now, controls.iter().map(|control| control.overtime()).sum());
+            }
             self.advance(now)?;
             if controls.iter().any(|control| control.is_stopped()) {
                 self.source.stop(now);

@@ -107,6 +107,8 @@ impl GracefulStop {
 struct LoadState {
     start: Time,
     end: Time,
+    /// How much of the time until `end` is beyond the stage's limit.
+    overtime: Duration,
     /// The maximum number of operations of this engine.
     max_operations: u64,
     /// The index of the stage's first operation.
@@ -250,7 +252,8 @@ impl<'a> Source<'a> {
         let shape = shape.cloned().unwrap_or_default();
         let max_operations = shape.count.map_or(max_operations, |count| max_operations.min(shard.share(count)));
         let graceful = GracefulStop { deadline: end + shape.graceful_stop, waits, busy: 0 };
-        let load = LoadState { start, end, max_operations, base, shard, pauses: Pauses::default(), graceful };
+        let overtime = Duration::ZERO;
+        let load = LoadState { start, end, overtime, max_operations, base, shard, pauses: Pauses::default(), graceful };
         let source = match profile {
             Profile::Open(arrivals) => {
                 Source::Open(OpenLoop::new(ArrivalCursor::new(arrivals.clone()), load, processes))
@@ -456,6 +459,14 @@ impl Source<'_> {
             Source::Open(OpenLoop { load, .. }) if now < load.end => load.graceful.busy,
             _ => 0,
         }
+    }
+
+    /// Moves the end of a load that still runs to this time after its limit.
+    pub fn set_overtime(&mut self, now: Time, overtime: Duration) {
+        let Some(load) = self.load().filter(|load| load.overtime != overtime && now < load.end) else { return };
+        let earlier = std::mem::replace(&mut load.overtime, overtime).as_nanos() as u64;
+        load.end = Time(load.end.nanos() - earlier) + overtime;
+        load.graceful.deadline = Time(load.graceful.deadline.nanos() - earlier) + overtime;
     }
 
     /// Stops sending operations that are due after `now`.

@@ -189,6 +189,10 @@ impl<'a> Sources<'a> {
         self.all_mut().for_each(|source| source.stop(now));
     }
 
+    pub(crate) fn set_overtime(&mut self, now: Time, overtime: Duration) {
+        self.all_mut().for_each(|source| source.set_overtime(now, overtime));
+    }
+
     pub(crate) fn listed(&self, place: u32) -> Option<Invocation> {
         self.all().find_map(|source| source.listed(place))
     }

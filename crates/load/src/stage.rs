@@ -1,7 +1,7 @@
 //! Describes one stage of a run (its operations and its limit), and lets another thread stop it.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
 use history::{Invocation, Phase, Request};
@@ -101,6 +101,7 @@ pub enum Limit {
 #[derive(Debug, Default)]
 pub struct Control {
     state: AtomicU8,
+    overtime_ns: AtomicU64,
     meter: Option<LoadMeter>,
     pub(crate) filter: Option<Arc<dyn OperationFilter>>,
 }
@@ -119,7 +120,7 @@ impl Control {
 
     /// A control whose stages add their operations to this meter.
     pub const fn with_meter(meter: Option<LoadMeter>) -> Self {
-        Control { state: AtomicU8::new(0), meter, filter: None }
+        Control { state: AtomicU8::new(0), overtime_ns: AtomicU64::new(0), meter, filter: None }
     }
 
     /// The same control with a filter for the load phase.
@@ -131,6 +132,15 @@ impl Control {
     /// Its meter.
     pub fn meter(&self) -> Option<&LoadMeter> {
         self.meter.as_ref()
+    }
+
+    /// Lets the load phase go on for so long beyond its limit. A later call replaces that time.
+    pub fn set_overtime(&self, overtime: Duration) {
+        self.overtime_ns.store(overtime.as_nanos() as u64, Ordering::Relaxed);
+    }
+
+    pub(crate) fn overtime(&self) -> Duration {
+        Duration::from_nanos(self.overtime_ns.load(Ordering::Relaxed))
     }
 
     /// Stops sending, but waits for outstanding responses.

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use base::{NodeId, Time};
 use diagnosis::{ActivityInterval, NetworkWatcher, NodeSample};
+use report::NoteKind;
 use runner::Journal;
 use runner::folder::JsonLinesFile;
 use serde_json::json;
@@ -57,7 +58,9 @@ impl ActivityRecorder {
     pub fn open(deployed: &dyn LocalNodes, journal: &mut Journal<'_>) -> Result<ActivityRecorder, RunError> {
         let network = deployed.as_tapped_network();
         let taps = match network.map(|network| network.open_taps()) {
-            Some(Err(why)) => journal.note(format!("the calls are not measured: {why}")).map(|()| Vec::new())?,
+            Some(Err(why)) => journal
+                .note(NoteKind::MissingDiagnostics.note(format!("the calls are not measured: {why}")))
+                .map(|()| Vec::new())?,
             Some(Ok(taps)) => taps,
             None => Vec::new(),
         };

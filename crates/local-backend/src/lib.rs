@@ -153,5 +153,5 @@ impl Backend for LocalBackend {
 /// # Errors
 /// If the registry of runs cannot be read or written.
 pub fn claim(journal: &mut Journal<'_>) -> Result<Guard, RunError> {
-    testbed::claim(journal.folder().path().to_owned(), |text| journal.note(text))
+    testbed::claim(journal.folder().path().to_owned(), |text| journal.note(report::NoteKind::Setup.note(text)))
 }

@@ -6,6 +6,7 @@
 //! rest.
 
 use base::thread::{Scope, lock};
+use report::{Note, NoteKind};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
@@ -66,16 +67,16 @@ pub(crate) fn run(
         sandbox.save(&journal.folder().file("nodes"))?;
     }
     let blocked = deployed.gateway.as_ref().map(Gateway::denials).unwrap_or_default();
-    sandbox.denials(blocked).report(outcome, |text| journal.note(text))
+    sandbox.denials(blocked).report(outcome, |text| journal.note(NoteKind::Denial.note(text)))
 }
 
 /// Warns if the testbed dropped packets because it was overloaded.
 fn note_overruns(deployed: &DeployedSystem, journal: &mut Journal<'_>) -> Result<(), RunError> {
     match deployed.testbed().map_or(0, |testbed| testbed.overruns()) {
         0 => Ok(()),
-        lost => journal.note(format!(
+        lost => journal.note(NoteKind::Event.note(format!(
             "the network lost {lost} packets without a fault: the traffic was more than its switch can carry"
-        )),
+        ))),
     }
 }
 
@@ -145,7 +146,7 @@ pub fn run_nodes(
         }
         None => deployed.clients().run_inside(|| fixture::tear_down(system, site, &mut fixture::run_here)),
     };
-    outcome.and(failures.into_iter().try_for_each(|failure| journal.note(failure)))
+    outcome.and(journal.teardown_failed(failures))
 }
 
 /// The state that the threads of a run share.
@@ -178,7 +179,7 @@ pub(crate) enum RunMessage {
     Phase(&'static str),
     LoadBegan(Time),
     Tick(Box<load::Tick>),
-    Note(String),
+    Note(Note),
     Load(Box<(StageReport, measure::ClientStats)>, Option<Usage>),
     Ended(Box<EndRecord>),
     Finding(OnlineFinding),
@@ -433,7 +434,7 @@ impl LocalRun<'_> {
                     scheduler.begin(at);
                 }
                 RunMessage::Tick(tick) => self.record_tick(&tick, nodes, &mut scheduler, journal)?,
-                RunMessage::Note(text) => journal.note(text)?,
+                RunMessage::Note(note) => journal.note(note)?,
                 RunMessage::Finding(finding) => {
                     if self.record_finding(finding, journal)? {
                         self.control.stop();
@@ -463,6 +464,7 @@ impl LocalRun<'_> {
         journal: &mut Journal<'_>,
     ) -> Result<(), RunError> {
         journal.tick(tick, self.check.online.then(|| self.online_progress.get()))?;
+        self.control.set_overtime(journal.overtime());
         if scheduler.stops_early(tick, journal)? {
             self.control.stop();
             scheduler.drop_schedule(nodes, journal)?;
@@ -476,7 +478,7 @@ impl LocalRun<'_> {
         let violation: Violation = match finding {
             OnlineFinding::GaveUp(reason) => {
                 let text = format!("not checked while the load runs, only afterwards: {reason}");
-                return journal.note(text).map(|()| false);
+                return journal.note(NoteKind::Setup.note(text)).map(|()| false);
             }
             OnlineFinding::Violation(violation) => violation,
         };
@@ -516,7 +518,7 @@ impl LocalRun<'_> {
         }
         options.endpoints.extend(runner::further_endpoints(self.system)?);
         for note in runner::addresses::notes_of_run(self.system, self.deployed.site(), &options.endpoints) {
-            let _ = sender.send(RunMessage::Note(note));
+            let _ = sender.send(RunMessage::Note(NoteKind::Setup.note(note)));
         }
         let engine = self.engine(options, recorders)?;
         let mut stages = LocalStages {

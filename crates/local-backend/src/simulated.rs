@@ -158,7 +158,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Backend for SimulatedBackend {
     fn run(&self, plan: &mut RunPlan, stop: &Stop, journal: &mut Journal<'_>) -> Result<(), RunError> {
-        let _guard = testbed::claim(journal.folder().path().to_owned(), |text| journal.note(text))?;
+        let _guard = crate::claim(journal)?;
         let left_out = runner::leave_out(plan, &unsupported)?;
         let mut world = world(self, plan)?;
         journal.set_now(Time::ZERO);

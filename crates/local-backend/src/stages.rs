@@ -9,6 +9,7 @@ use base::{NodeId, Time};
 use history::{Answer, Datum, Phase};
 use load::agents::{AgentTeam, TeamProgress};
 use load::{Control, EngineTeam, Stage, StageReport};
+use report::NoteKind;
 use runner::startup::NotReady;
 use runner::{EndRecord, Stages};
 use sut::{RunError, System};
@@ -77,7 +78,7 @@ impl LocalStages<'_> {
         let Some(team) = team else { return self.engine.run(stage, control, on_tick).map_err(failed) };
         let report = team.run(stage, control, &mut |progress| match progress {
             TeamProgress::Tick(tick) => on_tick(tick),
-            TeamProgress::Lost(text) => _ = sender.send(RunMessage::Note(text)),
+            TeamProgress::Lost(text) => _ = sender.send(RunMessage::Note(NoteKind::Event.note(text))),
         });
         let next_index = team.next_index();
         let next_process = team.next_process();

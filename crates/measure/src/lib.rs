@@ -60,7 +60,7 @@ pub use hlog::hlog;
 pub use lateness::Trust;
 pub use measurement::{FunctionMetrics, Measurement, Outcomes};
 pub use median::median;
-pub use objective::{Objective, ObjectiveInputs, ObjectiveResult, ObjectiveStatus};
+pub use objective::{DEFAULT_ERROR_SHARE, Objective, ObjectiveInputs, ObjectiveResult, ObjectiveStatus};
 pub use overload::{Overload, Stress};
 pub use paired::{CONFIDENCE, Interval, MAX_PAIRS, Paired};
 pub use recovery::{FaultSpan, LoopMode, Recovery, RecoveryOutcome};

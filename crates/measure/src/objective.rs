@@ -18,6 +18,9 @@ use crate::limits;
 use crate::measurement::Measurement;
 use crate::recovery::{Recovery, RecoveryOutcome};
 
+/// The share of operations that may fail, unless the user has an objective for errors.
+pub const DEFAULT_ERROR_SHARE: f64 = 0.01;
+
 /// A threshold that a run must meet.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Objective {

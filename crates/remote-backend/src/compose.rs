@@ -12,6 +12,7 @@
 
 use deployments::compose::{ComposeProject, ComposeSystem};
 use fault::{Injection, Requirement};
+use report::NoteKind;
 use runner::{Backend, BackendKind, Journal, RunPlan, Stop, Unsupported, leave_out};
 use sut::{RunError, System, Transport};
 use testbed::{Controller, DockerProject};
@@ -101,14 +102,13 @@ impl Backend for ComposeBackend {
         let (nodes, notes) = ComposeNodes::prepare(system, project, &tools, &guard, plan, journal.folder())?;
         journal.started(plan, BACKEND.name, &notes)?;
         journal.left_out(left_out)?;
-        let result = local_backend::run_nodes(&nodes, plan, stop, journal)
-            .and_then(|()| nodes.failed_helpers()?.into_iter().try_for_each(|note| journal.note(note)));
+        let result = local_backend::run_nodes(&nodes, plan, stop, journal).and_then(|()| nodes.record_exits(journal));
         let result = report_blocked_hosts(result, nodes.egress.blocked(&docker), journal);
         if result.is_ok() && plan.system.info().requires_traffic {
             journal.folder().write_json(runner::record::IDLE_NODES_FILE, &nodes.idle_nodes())?;
         }
         if let left @ [_, ..] = &guard.undo().left[..] {
-            journal.note(format!("not removed yet, try `assize clean`: {}", left.join(", ")))?;
+            journal.note(NoteKind::Setup.note(format!("not removed yet, try `assize clean`: {}", left.join(", "))))?;
         }
         result
     }
@@ -122,7 +122,7 @@ fn report_blocked_hosts(
 ) -> Result<(), RunError> {
     match result {
         Err(RunError::Unavailable(text)) => Err(RunError::Unavailable([vec![text], blocked].concat().join("\n"))),
-        result => result.and(blocked.into_iter().try_for_each(|note| journal.note(note))),
+        result => result.and(journal.notes(NoteKind::Denial, blocked)),
     }
 }
 

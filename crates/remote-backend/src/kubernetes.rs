@@ -18,6 +18,7 @@
 use std::sync::Arc;
 
 use deployments::kubernetes::{Kubectl, KubernetesSystem, PodSource};
+use report::NoteKind;
 use runner::{Backend, BackendKind, Event, Journal, RunPlan, Stop, leave_out};
 use sut::{RunError, Transport};
 
@@ -102,7 +103,7 @@ impl Backend for KubernetesSettings {
         if !run.undo.is_empty() {
             journal.emit(Event::Note { text: "removing what the run has put on the cluster".into() })?;
         }
-        let noted = run.undo.finish().into_iter().try_for_each(|failure| journal.note(failure));
+        let noted = journal.notes(NoteKind::Setup, run.undo.finish());
         outcome.and(noted)
     }
 }
@@ -192,7 +193,9 @@ impl ClusterRun<'_> {
             crate::connection::run_until(nodes, &must_stop, cancel, plan, journal)
         });
         let lost = lost_pod();
-        let noted = nodes.close().into_iter().try_for_each(|note| journal.note(note));
+        let failed = nodes.failed_helpers();
+        let noted = journal.notes(NoteKind::Event, nodes.close());
+        let noted = noted.and(failed.iter().try_for_each(|(name, exit)| journal.service_ended(name, exit)));
         match lost {
             Some(lost) if !self.stop.is_set() => Err(refusal(format!(
                 "{lost}\nthe run is incomplete, so it cannot be valid; an agent that still runs heals its faults by itself"

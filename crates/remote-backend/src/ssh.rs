@@ -13,6 +13,7 @@
 
 use std::sync::Arc;
 
+use report::NoteKind;
 use runner::{Backend, BackendKind, Event, Journal, RunPlan, Stop, leave_out};
 use sut::RunError;
 
@@ -66,7 +67,7 @@ impl Backend for SshSettings {
         let outcome = crate::connection::run_until(&*nodes, &must_stop, &Stop::default(), plan, journal);
         plan.system.deployment = original;
         let lost = nodes.lost_host();
-        let noted = nodes.stop().into_iter().try_for_each(|failure| journal.note(failure));
+        let noted = journal.notes(NoteKind::Setup, nodes.stop());
         match lost {
             Some(lost) if !stop.is_set() => Err(lost),
             _ => outcome.and(noted),

@@ -4,6 +4,7 @@
 use measure::{ClientStats, Incident};
 
 use crate::results::{Check, Verdict};
+use crate::{Finding, FindingKind};
 
 /// The run was not cut short. Only a run that fails this check has it.
 pub const FINISHED: &str = "runs to its end";
@@ -32,11 +33,14 @@ pub const STEPS: &str = "every step succeeds";
 pub const AGENTS: &str = "agents stay up";
 /// No stream or WebSocket was dropped. Only a run that fails this check has it.
 pub const STREAMS: &str = "streams stay open";
-/// Some answer was more than a redirect. Only a run that fails this check has it.
+/// Hardly any answer was a redirect that led nowhere. Only a run that fails this check has it.
 pub const PAGES: &str = "redirects lead somewhere";
 
 /// No node has exited or panicked. Its reason only lists the nodes' findings.
 pub const NODES: &str = "nodes stay up";
+
+/// No service beside the nodes has ended with an error. Only a run that fails this check has it.
+pub const SERVICES: &str = "services stay up";
 
 /// No assertion inside a node has failed.
 pub const ASSERTIONS: &str = "assertions hold";
@@ -50,7 +54,7 @@ pub const TESTS: &str = "test commands pass";
 pub(crate) fn is_evidence(name: &str) -> bool {
     [FINISHED, RECOVERY, FINAL_READS, REPLICAS, FAILOVER, STEPS, AGENTS, ASSERTIONS, LOG_PATTERNS, DATA, TESTS]
         .contains(&name)
-        || [STREAMS, PAGES, TESTED_FAULTS, PRELOAD, TASKS, RECORDS, PLANNED_CHANGES].contains(&name)
+        || [STREAMS, PAGES, TESTED_FAULTS, PRELOAD, TASKS, RECORDS, PLANNED_CHANGES, SERVICES].contains(&name)
 }
 
 /// The failed check [`STREAMS`], if a stream was dropped. `setting` is how a user allows that.
@@ -58,4 +62,14 @@ pub fn streams_stay_open(clients: &ClientStats, setting: &str) -> Option<Check> 
     let (count, first) = clients.incident(Incident::DroppedStream)?;
     let reason = format!("streams were dropped without a fault: {count} ({first}); {setting} allows a share of errors");
     Some(Check { model: STREAMS.into(), verdict: Verdict::Invalid, reason, ..Check::default() })
+}
+
+/// The finding of [`PAGES`], if too many of the `answers` were redirects that the client did not follow.
+pub fn unfollowed_redirects(clients: &ClientStats, answers: u64) -> Option<Finding> {
+    let (count, first) = clients.incident(Incident::UnfollowedRedirect)?;
+    let mut finding = Finding::new(FindingKind::OnlyRedirects).with_detail(first);
+    if *count < answers {
+        finding = finding.with("count", count).with("answers", answers);
+    }
+    (*count as f64 > measure::DEFAULT_ERROR_SHARE * answers as f64).then_some(finding)
 }

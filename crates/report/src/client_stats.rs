@@ -4,6 +4,7 @@ use base::units::show_count;
 use measure::{ClientStats, Histogram, Measurement};
 use serde::{Deserialize, Serialize};
 
+use crate::notes::NoteKind;
 use crate::results::{ErrorCount, LatencyUs, RunResults};
 use crate::review::MetricTable;
 
@@ -25,7 +26,7 @@ impl RunResults {
     pub fn add_client_stats(&mut self, clients: &ClientStats, measured: &Measurement) {
         for (kind, (count, first)) in &clients.incidents {
             let explanation = if first.is_empty() { String::new() } else { format!(" (the first: {first})") };
-            self.notes.push(format!("{kind}: {}{explanation}", show_count(*count)));
+            self.add_notes([NoteKind::Figure.note(format!("{kind}: {}{explanation}", show_count(*count)))]);
             self.breakdown.incidents.push(ErrorCount { kind: kind.clone(), count: *count });
         }
         self.add_traces(&clients.traces);

@@ -17,7 +17,7 @@ mod text;
 use measure::{Paired, Unpaired};
 use serde::Serialize;
 
-use crate::results::{Micros, RecoveryState, RunResults, Verdict};
+use crate::results::{Micros, ObjectiveStatus, RecoveryState, RunResults, Verdict};
 pub use changes::CompareChanges;
 pub use gate::{CompareGate, GateResult};
 pub use table::{CompareMethod, CompareMetric, CompareRow, CompareTable, Difference};
@@ -48,6 +48,10 @@ pub struct PlanSummary {
     pub invalid: usize,
     /// The folder, verdict and first reason of each run that is not `valid`.
     pub broken: Vec<String>,
+    /// The worst standing of the objectives in its valid runs.
+    pub objectives: ObjectiveStatus,
+    /// The folder and first reason of each valid run that has not met its objectives.
+    pub unmet: Vec<String>,
     /// The faults of the plan that were skipped in its runs, and why.
     pub left_out: Vec<String>,
     /// Runs whose latencies and rates are untrusted.
@@ -245,10 +249,15 @@ impl PlanSummary {
             let reason = run.reasons.first().map(|reason| format!(": {reason}")).unwrap_or_default();
             format!("{} {}{reason}", run.info.folder, run.verdict.name())
         };
+        let valid = || runs.iter().filter(|run| run.verdict == Verdict::Valid);
+        let standing = |run: &&RunResults| run.objectives.iter().map(|objective| objective.standing).max();
+        let unmet = valid().filter(|run| standing(run) > Some(ObjectiveStatus::Met));
         PlanSummary {
+            objectives: valid().filter_map(standing).max().unwrap_or(ObjectiveStatus::Met),
+            unmet: unmet.map(|run| format!("{}: {}", run.info.folder, run.reasons.join("; "))).collect(),
             plan: first.map(|run| run.info.name.clone()).unwrap_or_default(),
             system: first.map(|run| run.info.system.clone()).unwrap_or_default(),
-            valid: runs.iter().filter(|run| run.verdict == Verdict::Valid).count(),
+            valid: valid().count(),
             invalid: runs.iter().filter(|run| run.verdict == Verdict::Invalid).count(),
             broken: runs.iter().filter(broken).map(describe_run).collect(),
             left_out: first.map(|run| crate::skipped::describe(&run.scope.left_out)).unwrap_or_default(),

@@ -1,6 +1,6 @@
 //! Derives the verdict and the exit code of a run from its checks, faults and objectives.
 
-use crate::results::{Check, Fault, ObjectiveStatus, RunResults, Verdict};
+use crate::results::{Check, Fault, ObjectiveStatus, RunResults, Severity, Verdict};
 use crate::{Finding, FindingKind, show};
 
 impl RunResults {
@@ -10,7 +10,8 @@ impl RunResults {
     /// - the verdict is the worst of the checks. It is at best `unknown` if there is no check, if a
     ///   fault has no evidence, if something was not tested, or if a reason was already set;
     /// - the exit code is 1 when the verdict is `invalid` or an objective was missed, else 2 when
-    ///   the verdict or an objective is `unknown`, else 0.
+    ///   the verdict or an objective is `unknown`, else 0;
+    /// - a run that would pass is `unknown` if it has a finding that is more than minor.
     pub fn conclude(&mut self) {
         let mut verdict = self.checks.iter().map(|check| check.verdict).max().unwrap_or(Verdict::Unknown);
         if !self.reasons.is_empty() || self.scope.faults.iter().any(|fault| !fault.proven) {
@@ -23,6 +24,12 @@ impl RunResults {
             ObjectiveStatus::Missed => Verdict::Invalid,
         };
         self.verdict = self.scope.untested.verdict(verdict);
+        self.update_implied_findings();
+        if self.verdict.max(of_objectives) == Verdict::Valid {
+            let problems = self.findings.iter().filter(|finding| finding.severity != Severity::Minor);
+            self.reasons = problems.map(Finding::sentence).collect();
+            self.verdict = if self.reasons.is_empty() { Verdict::Valid } else { Verdict::Unknown };
+        }
         self.exit_code = self.verdict.max(of_objectives).exit_code();
         let mut reasons = self.reasons_of_checks();
         reasons.append(&mut self.reasons);
@@ -30,7 +37,6 @@ impl RunResults {
         reasons.extend(self.reasons_of_objectives());
         reasons.extend(self.scope.untested.open().map(|entry| entry.finding().sentence()));
         self.reasons = reasons;
-        self.update_implied_findings();
     }
 
     /// The verdict as all outputs show it: `valid, without 1 of 3 faults, but 1 objective missed`.
@@ -112,9 +118,15 @@ impl RunResults {
         let missed = self.objectives_without_checks().filter(|o| o.standing == ObjectiveStatus::Missed);
         let mut reasons: Vec<String> = missed.filter_map(|objective| Some(objective.finding()?.title())).collect();
         let unknown = self.objectives_without_checks().filter(|o| o.standing == ObjectiveStatus::Unknown);
-        let names: Vec<&str> = unknown.map(|objective| objective.name.as_str()).collect();
-        if !names.is_empty() && !self.scope.cut_short {
-            let undecided = || format!("not known whether objectives are met: {}", names.join(", "));
+        let unknown = Vec::from_iter(unknown);
+        if !unknown.is_empty() && !self.scope.cut_short {
+            let names = Vec::from_iter(unknown.iter().map(|objective| objective.name.as_str()));
+            let undecided = || match &unknown[..] {
+                [only] if !only.reason.is_empty() => {
+                    format!("not known whether objectives are met: {}: {}", only.name, only.reason)
+                }
+                _ => format!("not known whether objectives are met: {}", names.join(", ")),
+            };
             reasons.push(self.reason_of_distrust().unwrap_or_else(undecided));
         }
         reasons

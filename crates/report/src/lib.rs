@@ -7,6 +7,7 @@
 //!   [`to_openmetrics`](RunResults::to_openmetrics) for Prometheus.
 //! - [`Finding`]: a failure or a reason for `unknown`, with a stable [`FindingKind`] and fields.
 //! - [`UntestedList`]: what was not tested. With the findings it decides every exit code.
+//! - [`Note`]: a remark, whose [`NoteKind`] says whether the run may still pass.
 //! - [`FindingSummary`]: a failure in the user's own names, with which every output begins.
 //! - [`SequenceDiagram`]: the requests to blame for a finding, with their calls and faults.
 //! - [`junit`]: the writer of JUnit XML, which suites and audits use too.
@@ -30,6 +31,7 @@ mod load_tables;
 mod log_traffic;
 mod measured;
 mod node_metric;
+mod notes;
 mod openmetrics;
 mod over_time;
 mod results;
@@ -60,6 +62,7 @@ pub use json::ParseError;
 pub use lcov::LineCoverage;
 pub use log_traffic::LogTraffic;
 pub use node_metric::NodeMetric;
+pub use notes::{Note, NoteKind};
 pub use openmetrics::MetricsText;
 pub use over_time::{LoadOverTime, ObjectiveOverTime, ObjectiveUnit, StepOverTime};
 pub use results::{

@@ -104,6 +104,28 @@ impl Problem {
     }
 }
 
+/// Until 0.6.0, a note was only its text, and never changed a verdict.
+#[derive(serde::Deserialize)]
+#[serde(untagged)]
+pub(crate) enum StoredNote {
+    Text(String),
+    WithKind {
+        kind: crate::NoteKind,
+        text: String,
+        #[serde(default)]
+        subject: String,
+    },
+}
+
+impl From<StoredNote> for crate::Note {
+    fn from(stored: StoredNote) -> crate::Note {
+        match stored {
+            StoredNote::Text(text) => crate::NoteKind::Event.note(text),
+            StoredNote::WithKind { kind, text, subject } => kind.note(text).about(subject),
+        }
+    }
+}
+
 impl Finding {
     /// The finding of a problem that was stored without one.
     pub fn from_problem(problem: &Problem) -> Finding {

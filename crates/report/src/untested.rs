@@ -3,14 +3,19 @@
 //!
 //! Every part that skips something adds an entry, and never decides itself whether that matters.
 //! An entry keeps the result from passing, unless the plan's `untested` has its kind or its name.
+//!
+//! A part may forget that. So [`UntestedList::add_remaining`] also takes the items from their source, such as
+//! the plan, and lists each one that has no result.
+
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
 use crate::finding::{Finding, FindingKind};
 use crate::results::Verdict;
 
-/// A terminal cuts a longer line off.
-const MAX_LINE_BYTES: usize = 300;
+/// A longer setting gets a line for each name.
+const MAX_LINE_BYTES: usize = 200;
 
 base::named_enum! {
     /// Why something was not tested. The names are stored, and plans accept entries by them.
@@ -39,6 +44,14 @@ base::named_enum! {
         NoTests => "no-tests",
         /// Runs of a search have had no verdict, again and again for the same reason.
         UndecidedRuns => "undecided-runs",
+        /// A hook of the plan has not succeeded.
+        FailedHook => "failed-hook",
+        /// An action has failed whenever it was tried.
+        FailedAction => "failed-action",
+        /// A service that is no node has ended with an error, perhaps because of a fault.
+        EndedService => "ended-service",
+        /// An item has neither held nor failed, and nothing says why.
+        NoResult => "no-result",
     }
 }
 
@@ -79,6 +92,15 @@ impl UntestedList {
     pub fn add(&mut self, entry: Untested) {
         if !self.0.iter().any(|known| known.kind == entry.kind && known.name == entry.name) {
             self.0.push(entry);
+        }
+    }
+
+    /// Lists the `items` that have neither a result nor an entry.
+    pub fn add_remaining(&mut self, items: impl IntoIterator<Item = String>, has_result: impl Fn(&str) -> bool) {
+        for item in items {
+            if !has_result(&item) && self.0.iter().all(|entry| entry.name != item) {
+                self.0.push(Untested::new(UntestedKind::NoResult, item, "it was asked for, but has no result"));
+            }
         }
     }
 
@@ -129,23 +151,20 @@ impl UntestedList {
         }
         if self.open().next().is_some() {
             lines.push("to pass without what was not tested, add this at the top of the plan, or with `--set`:".into());
-            lines.push(format!("  {}", self.accepting_setting()));
+            lines.extend(self.accepting_setting().lines().map(|line| format!("  {line}")));
         }
         lines
     }
 
-    /// The setting that accepts all entries: by their names, or by their kinds if those are too many.
+    /// The setting that accepts all entries. It never has their kinds, which would also accept later gaps.
     pub fn accepting_setting(&self) -> String {
-        let setting = |mut words: Vec<&str>| {
-            words.sort_unstable();
-            words.dedup();
-            format!("untested = {}", serde_json::Value::from(words))
-        };
-        let by_name = setting(self.0.iter().map(|entry| entry.name.as_str()).collect());
-        if by_name.len() <= MAX_LINE_BYTES {
-            return by_name;
+        let names = BTreeSet::from_iter(self.0.iter().map(|entry| entry.name.as_str()));
+        let names = Vec::from_iter(names.into_iter().map(|name| serde_json::Value::from(name).to_string()));
+        let line = format!("untested = [{}]", names.join(","));
+        if line.len() <= MAX_LINE_BYTES || names.len() == 1 {
+            return line;
         }
-        setting(self.0.iter().map(|entry| entry.kind.name()).collect())
+        format!("untested = [\n  {},\n]", names.join(",\n  "))
     }
 }
 
@@ -197,9 +216,17 @@ mod tests {
     }
 
     #[test]
-    fn many_entries_are_accepted_by_their_kinds() {
+    fn an_item_without_a_result_is_listed_once() {
+        let mut list = list();
+        list.add_remaining(["POST /pay", "POST /buy", "POST /join"].map(String::from), |item| item == "POST /buy");
+        assert_eq!(Vec::from_iter(list.open().map(|it| &*it.name)), ["partition", "POST /pay", "POST /join"]);
+    }
+
+    #[test]
+    fn the_setting_names_every_entry_so_that_a_new_one_is_open() {
         let mut list = UntestedList::default();
         list.extend((0..50).map(|number| Untested::new(UntestedKind::OutOfTime, format!("POST /{number}"), "")));
-        assert_eq!(list.accepting_setting(), r#"untested = ["out-of-time"]"#);
+        let setting = list.accepting_setting();
+        assert!(setting.starts_with("untested = [\n  \"POST /0\",\n") && setting.lines().count() == 52, "{setting}");
     }
 }

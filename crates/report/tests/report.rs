@@ -98,7 +98,7 @@ fn a_red_run_in_the_terminal() {
             But p1 read 8790 at 9.240 s, and by then, at 9.106 s, p3 had its write of
             8812 acknowledged: 8812 came before 8790.
             Each value was written once, so 8790 cannot be both before and after 8812.
-          major  no recovery from fault 3: pause of n2
+          major  slow recovery from fault 3: pause of n2
             watched from 25.0 s to the end of the load
 
           report  runs/0007/report.html

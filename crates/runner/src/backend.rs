@@ -4,7 +4,7 @@
 //! - [`journal`]: records the run, and the [`machine`].
 //! - Before the load: [`fault_support`], [`build`], [`snapshot_cache`], [`startup`] with [`listeners`], [`fixture`],
 //!   [`tls`], [`addresses`].
-//! - During it: [`leader`], [`log_follower`], [`online`].
+//! - During it: [`leader`], [`log_follower`], [`online`], [`recovery_watch`].
 //! - After it: [`logs`], [`replicas`].
 
 pub mod addresses;
@@ -19,6 +19,7 @@ pub(crate) mod log_follower;
 pub mod logs;
 pub mod machine;
 pub mod online;
+mod recovery_watch;
 pub(crate) mod replicas;
 pub(crate) mod snapshot_cache;
 pub mod startup;

@@ -346,6 +346,12 @@ impl RunPlan {
             && !self.system.driver_properties().runs_jobs
     }
 
+    /// The share of operations that may fail: that of the plan's objective, or else the default.
+    pub(crate) fn error_share_limit(&self) -> f64 {
+        let share = |it: &Objective| if let Objective::ErrorShare(share) = it { Some(*share) } else { None };
+        self.checks.objectives.iter().find_map(share).unwrap_or(measure::DEFAULT_ERROR_SHARE)
+    }
+
     /// The longest round trip between the clients' region and a node.
     pub fn client_round_trip(&self) -> Duration {
         let latencies = NodeId::all(self.system.nodes())

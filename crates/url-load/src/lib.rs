@@ -14,6 +14,7 @@ use balance::Rule;
 use base::NodeId;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use drivers::http::graphql;
 use drivers::http::http_client::Exchange;
 use drivers::http::http1::{self, Response};
 use history::{Completion, ErrorKind, Function, Invocation, Phase, Request};
@@ -35,7 +36,7 @@ mod statuses;
 mod targets;
 
 pub use drivers::http::events::EventRules;
-pub use drivers::http::protocols::{Protocol, REPLY_HEADER, Schema, grpc_status_name};
+pub use drivers::http::protocols::{Protocol, REPLY_HEADER, Schema};
 pub use objective::LoadObjective;
 pub use on_agents::{AGENT_KIND, agent_load, run_load_on_agents};
 pub use page::{TickSeries, page_results, server_results};
@@ -190,7 +191,7 @@ pub struct LoadExtras {
     pub unix_socket: Option<PathBuf>,
     /// HTTP/2, gRPC and WebSocket.
     pub protocol: LoadProtocol,
-    /// The statuses of 400 and above that are no errors.
+    /// The redirects, and the statuses of 400 and above, that are successes.
     pub expected_statuses: Vec<u16>,
     /// How many connections of an open loop take turns, if not all of them.
     pub rotation: Option<usize>,
@@ -230,6 +231,17 @@ pub struct LoadOutcome {
     pub bytes: u64,
     /// See [`LoadExtras::expected_statuses`].
     pub expected_statuses: Vec<u16>,
+}
+
+/// Responses with errors in GraphQL's form are counted under this status, which HTTP does not have.
+const GRAPHQL_ERRORS: u16 = 1000;
+
+/// A status of HTTP or gRPC, as outputs show it.
+pub fn status_name(status: u16) -> String {
+    match status {
+        GRAPHQL_ERRORS => "200 with GraphQL errors".into(),
+        _ => drivers::http::protocols::grpc_status_name(status).map_or(status.to_string(), str::to_string),
+    }
 }
 
 fn is_good_status(status: u16, expected: &[u16]) -> bool {
@@ -362,6 +374,7 @@ fn engine_options(
     let requests: Arc<[Vec<u8>]> = targets.iter().map(request).collect();
     let events = extras.protocol.events.clone().map(Arc::new);
     let request = FixedRequest {
+        may_be_graphql: requests.iter().any(|request| graphql::may_be_query(request)),
         requests,
         head: config.method == "HEAD",
         events,
@@ -438,7 +451,7 @@ struct ResponseCounts {
 impl Default for ResponseCounts {
     fn default() -> Self {
         ResponseCounts {
-            statuses: (0..1000).map(|_| AtomicU64::new(0)).collect(),
+            statuses: (0..=GRAPHQL_ERRORS).map(|_| AtomicU64::new(0)).collect(),
             bytes: AtomicU64::new(0),
             has_any: false.into(),
         }
@@ -461,6 +474,8 @@ impl ResponseCounts {
 struct FixedRequest {
     requests: Arc<[Vec<u8>]>,
     head: bool,
+    /// Only then are bodies kept.
+    may_be_graphql: bool,
     events: Option<Arc<EventRules>>,
     expected_statuses: Vec<u16>,
     responses: Arc<ResponseCounts>,
@@ -472,10 +487,12 @@ impl Exchange for FixedRequest {
     }
 
     fn completion(&self, _request: &Request, response: &Response) -> Completion {
-        self.responses.statuses[usize::from(response.status).min(999)].fetch_add(1, Ordering::Relaxed);
+        let has_errors = self.may_be_graphql && response.status < 300 && graphql::has_errors(&response.body);
+        let status = if has_errors { GRAPHQL_ERRORS } else { response.status.min(GRAPHQL_ERRORS - 1) };
+        self.responses.statuses[usize::from(status)].fetch_add(1, Ordering::Relaxed);
         self.responses.has_any.store(true, Ordering::Relaxed);
         // An error status is an answer with a service time, but it meets no latency objective.
-        let is_good = is_good_status(response.status, &self.expected_statuses);
+        let is_good = is_good_status(status, &self.expected_statuses);
         let error = if is_good { ErrorKind::None } else { ErrorKind::Unexpected };
         Completion { error, ..Completion::ok(0) }
     }
@@ -489,7 +506,7 @@ impl Exchange for FixedRequest {
     }
 
     fn body_limit(&self, _invocation: &Invocation) -> Option<usize> {
-        Some(0)
+        (!self.may_be_graphql).then_some(0)
     }
 
     fn event_rules(&self, _invocation: &Invocation) -> Option<EventRules> {

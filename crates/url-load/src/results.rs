@@ -3,9 +3,9 @@
 
 use diagnosis::{Bottleneck, Symptom};
 use measure::{ClientStats, LoopMode, Measurement, Outcomes, Span};
-use report::{Check, ErrorCount, RunResults, Verdict, checks};
+use report::{Check, ErrorCount, NoteKind, RunResults, Verdict, checks};
 
-use crate::{LoadObjective, LoadOutcome, LoadResults};
+use crate::{GRAPHQL_ERRORS, LoadObjective, LoadOutcome, LoadResults};
 
 const USUAL_ERRORS: &str = "errors <= 1%";
 const INTERRUPTED: &str = "the load was interrupted";
@@ -36,7 +36,9 @@ pub fn run_results(load: &LoadResults, objectives: &[LoadObjective]) -> RunResul
     let measured = outcome.measurement();
     let mut clients: ClientStats = load.clients.clone();
     clients.error_bar = Some(report.error_bar());
-    let redirects = outcome.statuses.iter().filter(|(status, _)| matches!(status, 301..=303 | 307 | 308));
+    let is_unexpected_redirect =
+        |status: &u16| matches!(status, 301..=303 | 307 | 308) && !outcome.expected_statuses.contains(status);
+    let redirects = outcome.statuses.iter().filter(|(status, _)| is_unexpected_redirect(status));
     if let redirects @ 1.. = redirects.map(|(_, count)| count).sum() {
         let advice = "this measures the redirect, and not the page that it leads to".into();
         clients.incidents.insert(measure::Incident::UnfollowedRedirect.name().into(), (redirects, advice));
@@ -45,16 +47,18 @@ pub fn run_results(load: &LoadResults, objectives: &[LoadObjective]) -> RunResul
     results.add_client_stats(&clients, &measured);
     results.add_request_times(&clients);
     let statuses = outcome.statuses.iter().filter(|(status, _)| !outcome.is_good(*status));
-    let statuses = statuses.map(|(status, count)| (format!("status {status}"), *count));
+    let statuses = statuses.map(|(status, count)| {
+        (if *status == GRAPHQL_ERRORS { "GraphQL errors".into() } else { format!("status {status}") }, *count)
+    });
     let errors = statuses.chain(outcome.unanswered().map(|(kind, count)| (kind.to_string(), count)));
     results.breakdown.errors = errors.map(|(kind, count)| ErrorCount { kind, count }).collect();
     results.objectives = objectives.iter().map(|objective| objective.result(outcome)).collect();
     results.extras.load_agents = load.agents.clone();
     results.reasons = load.agents.missing_load();
-    results.notes.extend(load.address_notes.iter().cloned());
+    results.add_notes(NoteKind::Setup.notes(load.address_notes.clone()));
     if load.is_interrupted {
         results.reasons.push(INTERRUPTED.into());
-        results.notes.push(INTERRUPTED.into());
+        results.add_notes([NoteKind::Event.note(INTERRUPTED)]);
     }
     if !results.reasons.is_empty() {
         results.objectives.iter_mut().for_each(|objective| objective.standing = report::ObjectiveStatus::Unknown);
@@ -65,6 +69,11 @@ pub fn run_results(load: &LoadResults, objectives: &[LoadObjective]) -> RunResul
         _ => (Verdict::Valid, String::new()),
     };
     results.checks.push(Check { model: checks::STEPS.into(), verdict, reason, ..Check::default() });
+    if let Some(finding) = checks::unfollowed_redirects(&clients, report.counts.answered) {
+        let mut findings = [finding];
+        results.checks.push(Check::from_findings(checks::PAGES, &mut findings));
+        results.findings.extend(findings);
+    }
     if !objectives.iter().any(LoadObjective::limits_errors) {
         results.checks.extend(checks::streams_stay_open(&clients, "`--objective 'errors < 1%'`"));
         if outcome.good() > 0 && results.reasons.is_empty() {
@@ -83,7 +92,9 @@ fn too_many_errors(outcome: &LoadOutcome) -> Option<report::Objective> {
     let result = LoadObjective::parse(USUAL_ERRORS).expect("it is an objective").result(outcome);
     let percent = (outcome.error_share() * 100.0).ceil();
     let mut reason = format!("to allow that, add `--objective 'errors <= {percent}%'`");
-    if let Some((status, _)) = outcome.statuses.iter().find(|(status, _)| *status >= 400 && !outcome.is_good(*status)) {
+    if let Some((status, _)) =
+        outcome.statuses.iter().find(|(status, _)| (400..GRAPHQL_ERRORS).contains(status) && !outcome.is_good(*status))
+    {
         reason += &format!(", or `--expect-status {status}` if that is no error");
     }
     (result.standing == report::ObjectiveStatus::Missed).then_some(report::Objective { reason, ..result })

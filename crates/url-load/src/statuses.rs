@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use drivers::http::protocols::grpc_status_name;
 use history::ErrorKind;
 use load::Tick;
 use report::{ResponseStatus, StatusWindow};
 
-use crate::is_good_status;
+use crate::{is_good_status, status_name};
 
 /// With more samples than this, every second one is dropped.
 const MAX_SAMPLES: usize = 120;
@@ -30,7 +29,7 @@ impl StatusSamples {
     /// Adds a tick, and the responses so far by their status.
     pub fn add(&mut self, tick: &Tick, statuses: &[(u16, u64)], expected: &[u16]) {
         let named = |&(status, count): &(u16, u64)| {
-            let name = grpc_status_name(status).map_or(status.to_string(), str::to_string);
+            let name = status_name(status);
             (ResponseStatus { is_error: !is_good_status(status, expected), name }, count)
         };
         self.push(tick, statuses.iter().map(named).collect());

@@ -23,6 +23,7 @@ use std::time::{Duration, SystemTime};
 use crate::images::{Image, ImageCache};
 use base::{Fingerprint, NodeId};
 use deployments::compose::{ComposeProject, ComposeService, ComposeSystem};
+use report::NoteKind;
 use runner::{Event, Journal, RunPlan, SdkMount, Stop};
 use serde_json::Value;
 use sut::{Layout, NodeAddress, RunError};
@@ -177,7 +178,7 @@ impl VirtualProject {
         journal: &mut Journal<'_>,
     ) -> Result<VirtualProject, RunError> {
         let (system, project) = compose_of(plan)?;
-        limits::check(project, plan)?.into_iter().try_for_each(|note| journal.note(note))?;
+        journal.notes(NoteKind::Setup, limits::check(project, plan)?)?;
         journal.set_versions(images.versions());
         let machines = machines(system, project);
         let nodes = journal.folder().path().canonicalize()?.join("nodes");
@@ -306,11 +307,11 @@ fn note_shared_mounts(
     let is_elsewhere = |source: &Path| source.starts_with(nodes) && !source.starts_with(nodes.join(machine));
     for mount in &service.container.mounts {
         if !service.is_job && !mount.is_read_only && mount.source.as_deref().is_some_and(is_elsewhere) {
-            journal.note(format!(
+            journal.note(NoteKind::Setup.note(format!(
                 "`{}` of `{}` is on the disk of another service, and only that one's disk faults reach it",
                 mount.target.display(),
                 service.name
-            ))?;
+            )))?;
         }
     }
     Ok(())

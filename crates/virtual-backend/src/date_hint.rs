@@ -2,6 +2,7 @@
 
 use base::NodeId;
 use history::{ErrorKind, History};
+use report::NoteKind;
 use runner::folder::log_tail;
 use runner::{Folder, Journal, RunPlan};
 use sut::RunError;
@@ -25,7 +26,9 @@ pub(crate) fn add(outcome: Result<(), RunError>, plan: &RunPlan, journal: &mut J
         Err(RunError::Unavailable(text)) if is_explained(&text) => {
             Err(RunError::Unavailable(format!("{text}\n{HINT}")))
         }
-        Ok(()) if first_errors(&folder).is_some_and(|errors| is_explained(&errors)) => journal.note(HINT.into()),
+        Ok(()) if first_errors(&folder).is_some_and(|errors| is_explained(&errors)) => {
+            journal.note(NoteKind::Setup.note(HINT))
+        }
         outcome => outcome,
     }
 }

@@ -1,5 +1,6 @@
 //! Records whether a virtual run is repeatable, and the checkpoints by which two runs are compared.
 
+use report::NoteKind;
 use runner::Journal;
 use sut::RunError;
 use tracer::Nondeterminism;
@@ -26,18 +27,22 @@ pub(crate) fn describe(world: &ProgramHost, nodes: usize) -> Option<String> {
 pub(crate) fn record(world: &ProgramHost, nodes: usize, journal: &mut Journal<'_>) -> Result<(), RunError> {
     journal.metrics.may_differ = describe(world, nodes);
     if let Some(why) = journal.metrics.may_differ.clone() {
-        journal.note(format!("the same seed may give another run: {why}"))?;
+        journal.note(NoteKind::Repeatability.note(format!("the same seed may give another run: {why}")))?;
     }
     if world.world().is_some_and(tracer::World::shows_hardware_randomness) {
-        journal.note(RDRAND_NOTE.into())?;
+        journal.note(NoteKind::Repeatability.note(RDRAND_NOTE))?;
     }
     if world.world().is_some_and(tracer::World::shows_real_counter) {
-        journal.note(COUNTER_NOTE.into())?;
+        journal.note(NoteKind::Repeatability.note(COUNTER_NOTE))?;
     }
     let unmodelled = world.world().map(tracer::World::unmodelled).unwrap_or_default();
     for users in unmodelled.chunk_by(|a, b| a.0 == b.0) {
         let names: Vec<String> = users.iter().map(|(_, node)| tracer::name(*node, nodes)).collect();
-        journal.note(format!("not modelled in virtual time: {} used {}", names.join(", "), users[0].0))?;
+        journal.note(NoteKind::Repeatability.note(format!(
+            "not modelled in virtual time: {} used {}",
+            names.join(", "),
+            users[0].0
+        )))?;
     }
     let (step, marks) = world.world().map_or((1, &[][..]), tracer::World::checkpoints);
     let checkpoints = Checkpoints {

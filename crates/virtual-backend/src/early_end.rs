@@ -62,6 +62,8 @@ pub(crate) struct LoadProgress {
     /// The last time at which a fault was in force.
     pub last_fault: Option<Time>,
     pub has_faults_left: bool,
+    /// Whether the errors are back within their limit.
+    pub has_few_errors: bool,
 }
 
 impl EarlyEnd {
@@ -117,6 +119,7 @@ impl EarlyEnd {
             return Some(EndReason::Stalled);
         }
         let is_round_over = self.recovered_from == Some(healed) && without_faults >= self.recover;
-        (is_round_over && !load.has_faults_left && self.is_load_uniform).then_some(EndReason::NoFaultsLeft)
+        let shows_nothing_more = !load.has_faults_left && load.has_few_errors && self.is_load_uniform;
+        (is_round_over && shows_nothing_more).then_some(EndReason::NoFaultsLeft)
     }
 }

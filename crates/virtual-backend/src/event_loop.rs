@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use base::{NodeId, Time};
-use report::{EvidenceLine, Finding, FindingKind};
+use report::{EvidenceLine, Finding, FindingKind, NoteKind};
 use runner::fixture::ServiceLauncher as _;
 use runner::folder::JsonLinesFile;
 use runner::startup::NodeLauncher as _;
@@ -95,7 +95,9 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
             self.journal.set_now(self.nodes.now());
             let fork_at = self.fork_if_due();
             for node in self.nodes.restart_after_lost_workers()? {
-                self.journal.note(format!("{node} has exited after `kill-process`, and is started again"))?;
+                self.journal.note(
+                    NoteKind::Event.note(format!("{node} has exited after `kill-process`, and is started again")),
+                )?;
             }
             self.nodes.finish_setups()?;
             self.nodes.poll_services()?;
@@ -174,6 +176,7 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
             start: self.shared.borrow().events.borrow().load_start.unwrap_or_default(),
             last_fault: self.last_fault,
             has_faults_left: !self.scheduler.is_over() || self.scheduler.has_had_requests(),
+            has_few_errors: self.journal.has_load_recovered(),
         };
         early_end.reason = if self.nodes.has_failed_node() {
             Some(EndReason::NodeFailed)
@@ -229,7 +232,7 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
             return Err(error);
         }
         self.scheduler.cancel(&mut self.nodes, self.journal)?;
-        self.journal.note("there was no load, because a fault before it left a node broken".to_string())
+        self.journal.note(NoteKind::Event.note("there was no load, because a fault before it left a node broken"))
     }
 
     /// Gives a node its whole start time again, from the end of the last fault.
@@ -345,9 +348,8 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
             };
             result.unwrap_or_else(|error| Err(error.to_string()))
         };
-        runner::fixture::tear_down(system, site, &mut run)
-            .into_iter()
-            .try_for_each(|failure| self.journal.note(failure))
+        let failures = runner::fixture::tear_down(system, site, &mut run);
+        self.journal.teardown_failed(failures)
     }
 
     /// Flushes the logs and records the problems of the nodes.
@@ -356,7 +358,9 @@ impl<'a, 'j> VirtualRun<'a, 'j> {
         let _ = self.write_output();
         self.journal.set_now(self.nodes.now());
         let notes = self.nodes.supervised(|supervisor, world| supervisor.notes(world)).unwrap_or_default();
-        let _ = notes.into_iter().try_for_each(|note| self.journal.note(note));
+        let _ = self.journal.notes(NoteKind::Setup, notes);
+        let failed = self.nodes.supervised(|supervisor, world| supervisor.failed_helpers(world)).unwrap_or_default();
+        let _ = failed.iter().try_for_each(|(service, exit)| self.journal.service_ended(service, exit));
         self.journal.metrics.leader_overlaps = self.nodes.leader_overlaps();
         self.journal.nodes_ended(self.nodes.findings());
         if let Some((traffic, world)) = self.traffic.as_ref().zip(self.shared.borrow().world.world()) {

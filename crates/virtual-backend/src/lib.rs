@@ -21,6 +21,7 @@ use history::{ClockDomain, Recorder};
 use load::Engine;
 use plan::reference::{Section, field};
 use plan::{DurationRange, Table};
+use report::NoteKind;
 use runner::{Backend, BackendKind, CachedSnapshot, Event, FaultScheduler, Journal, PhaseRunner, RunPlan, Stop};
 use sut::{Launch, Layout, NodeAddress, PortSpec, RunError, Site, StdioProtocol, System, Transport};
 use testbed::sandbox::{MachinePorts, Sandbox, SandboxRules};
@@ -256,7 +257,7 @@ impl Backend for VirtualSettings {
     fn run(&self, plan: &mut RunPlan, stop: &Stop, journal: &mut Journal<'_>) -> Result<(), RunError> {
         let outcome = run(self, false, plan, stop, journal);
         let changes = versions::changes_since(&self.found_with, journal.folder());
-        outcome.and(changes.into_iter().try_for_each(|change| journal.note(change)))
+        outcome.and(journal.notes(NoteKind::Repeatability, changes))
     }
 
     fn saved_start(
@@ -413,7 +414,7 @@ fn run(
     journal: &mut Journal<'_>,
 ) -> Result<(), RunError> {
     // Traced programs end with this process, so lone tests leave nothing to undo.
-    let claim = || testbed::claim(journal.folder().path().to_owned(), |text| journal.note(text));
+    let claim = || testbed::claim(journal.folder().path().to_owned(), |text| journal.note(NoteKind::Setup.note(text)));
     let guard = (!settings.tests.are_alone).then(claim).transpose()?;
     let ports = supported_ports(plan)?;
     begin(settings, wall_clock, plan, journal)?;
@@ -459,7 +460,7 @@ fn run(
         seed: plan.seed,
     };
     if plan.system.transport() == Transport::Sockets {
-        environment::notes(&plan.system, &site).into_iter().try_for_each(|note| journal.note(note))?;
+        journal.notes(NoteKind::Setup, environment::notes(&plan.system, &site))?;
     }
     let clock = ClockDomain { name: NAME.into(), ..ClockDomain::default() };
     let recorder = Recorder::for_virtual_time(&journal.folder().file("history"), 0, &clock)?;
@@ -476,7 +477,8 @@ fn run(
     let outcome = if has_default_date { date_hint::add(outcome, plan, journal) } else { outcome };
     let outcome = outcome.map_err(|error| real_time_hint::add_if_unmodelled(error, shared.world.world())).and(recorded);
     match shared.world.world() {
-        Some(world) => sandbox::denials(&rules, world, project.is_some()).report(outcome, |text| journal.note(text))?,
+        Some(world) => sandbox::denials(&rules, world, project.is_some())
+            .report(outcome, |text| journal.note(NoteKind::Denial.note(text)))?,
         None => outcome?,
     }
     if wall_clock || plan.system.fixture.saves_start {
@@ -501,7 +503,7 @@ fn wall_clock_host(
     // With it, the nodes get private copies.
     let _ = testbed::Namespaces::acquire_privilege();
     let sandbox = Sandbox::on_loopback(rules.clone(), None, &MachinePorts::read(), &guard.tag())?;
-    sandbox.note().into_iter().try_for_each(|note| journal.note(note.into()))?;
+    journal.notes(NoteKind::Setup, sandbox.note().map(String::from))?;
     Ok(ProgramHost::wall_clock(plan.system.nodes(), guard.tag(), sandbox))
 }
 
@@ -532,9 +534,9 @@ fn set_user(plan: &RunPlan, world: &mut tracer::World, journal: &mut Journal<'_>
     if let Some(user) = plan.system.info().user.as_deref().filter(|user| !["root", "0"].contains(user))
         && !world.run_nodes_as(user)?
     {
-        journal.note(format!(
+        journal.note(NoteKind::Setup.note(format!(
             "only root can run nodes as `{user}`: they have the rights of the user who started assize"
-        ))?;
+        )))?;
     }
     Ok(())
 }
@@ -569,16 +571,19 @@ fn install_disks(
         && let Some(saved) = &plan.system.fixture.restore
     {
         saved_start::restore(saved, plan, world, journal.folder())?;
-        journal.note("the nodes begin with the disks that an earlier first start has left".into())?;
+        journal.note(NoteKind::Setup.note("the nodes begin with the disks that an earlier first start has left"))?;
     } else if settings.uses_saved_start
         && let Some(obstacle) = saved_start::obstacle(plan)
     {
-        journal.note(format!("`virtual.saved_start` has no effect, because {obstacle}"))?;
+        journal.note(NoteKind::Setup.note(format!("`virtual.saved_start` has no effect, because {obstacle}")))?;
     }
     if let Some(project) = project
         && let Some(error) = project.enter(world)?
     {
-        journal.note(format!("the images are copied, because no overlay can be mounted in the run folder: {error}"))?;
+        journal
+            .note(NoteKind::Setup.note(format!(
+                "the images are copied, because no overlay can be mounted in the run folder: {error}"
+            )))?;
         cost.overlay_error = Some(error.to_string());
     }
     Ok(())
@@ -816,7 +821,7 @@ fn run_phases(
     }
     run_state.tear_down()?;
     if let (Some(stdio), true) = (&shared.borrow().stdio, outcome.is_ok()) {
-        stdio.router.statistics(answered).into_iter().try_for_each(|text| run_state.journal.note(text))?;
+        run_state.journal.notes(NoteKind::Figure, stdio.router.statistics(answered))?;
     }
     run_state.finish();
     outcome.and(finished)

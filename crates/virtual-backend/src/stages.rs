@@ -98,6 +98,7 @@ impl Stages for VirtualStages<'_, '_, '_> {
         let on_tick = |tick: &load::Tick| {
             if matches!(phase, Phase::Warmup | Phase::Load) && reported.is_ok() {
                 reported = self.run_state.borrow_mut().journal.tick(tick, None);
+                control.set_overtime(self.run_state.borrow().journal.overtime());
             }
             if phase == Phase::Load && reported.is_ok() {
                 match self.run_state.borrow_mut().ends_load_early(tick) {

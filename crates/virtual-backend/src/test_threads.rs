@@ -8,6 +8,7 @@ use base::units::show_duration;
 use fault::Hold;
 use plan::Table;
 use plan::reference::Section;
+use report::NoteKind;
 use runner::Journal;
 use serde::{Deserialize, Serialize};
 use sut::RunError;
@@ -122,19 +123,21 @@ impl TestSettings {
     pub(crate) fn record(&self, world: &mut World, journal: &mut Journal<'_>) -> Result<(), RunError> {
         let tracer::HoldStats { calls, held, held_for, stacks, has_outlasted_timeout, .. } = world.end_test_hold();
         if self.hold.is_some() {
-            journal.note(match held {
+            journal.note(NoteKind::Event.note(match held {
                 0 => "`virtual.test_hold` has held no thread, so this run says nothing about a race there".into(),
                 _ => format!("`virtual.test_hold` has held {held} of {calls} calls, for {}", show_duration(held_for)),
-            })?;
+            }))?;
         }
         let tracer::OrderStats { points, switches, changes, .. } = world.order_stats();
         if let Some(order) = &self.order {
-            journal.note(match order.changes.iter().flatten().find(|change| !changes.contains(change)) {
-                Some(missed) => {
-                    format!("no thread has come to `{missed}`, so this run says nothing about a race there")
-                }
-                None => format!("`virtual.thread_order` has switched threads at {switches} of {points} points"),
-            })?;
+            journal.note(NoteKind::Event.note(
+                match order.changes.iter().flatten().find(|change| !changes.contains(change)) {
+                    Some(missed) => {
+                        format!("no thread has come to `{missed}`, so this run says nothing about a race there")
+                    }
+                    None => format!("`virtual.thread_order` has switched threads at {switches} of {points} points"),
+                },
+            ))?;
         }
         let threads = TestThreads {
             places: world.test_places(),

@@ -165,6 +165,13 @@ impl<'e> Learner<'e> {
         session.app.api.writes = self.outcomes.count() as u64;
         session.app.api.skipped = self.outcomes.skipped();
         session.record.reach = Some(self.outcomes.reach());
+        let login = &session.app.api.login;
+        let of_login = Vec::from_iter(login.log_in.iter().chain(&login.sign_up).map(|request| request.endpoint()));
+        let mut unlearnt = self.outcomes.unlearnt();
+        // A plan that names its operations asks for no others.
+        unlearnt.retain(|write, _| !of_login.contains(write) && !session.settings.names_operations());
+        session.record.learning.unlearnt = unlearnt;
+        session.record.learning.untried = self.outcomes.untried();
     }
 
     /// Ends the run if an object that was there has changed. `forget` takes the write out of the API file.

@@ -384,7 +384,7 @@ pub(crate) fn review(folder: &Folder, accepted: &[String]) -> Review {
         ..Check::default()
     }));
     let mut untested = UntestedList::default();
-    untested.extend(record.ledger.untested());
+    untested.extend(record.ledger.untested().into_iter().chain(record.learning.untested()));
     untested.accept(accepted);
     review.untested = untested.entries().to_vec();
     review.checks.extend(record.never_worked.iter().next().map(|(name, why)| Check {

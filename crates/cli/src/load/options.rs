@@ -76,7 +76,7 @@ pub struct LoadOptions {
     /// `errors <= 5`; can be repeated. Missed: exit code 1 [default: at most 1 % errors]
     #[arg(long, value_name = "OBJECTIVE")]
     pub objective: Vec<String>,
-    /// Statuses of 400 and above that are no errors, like `404,409`
+    /// Redirects, and statuses of 400 and above, that are successes, like `302,404`
     #[arg(long, value_name = "STATUSES", value_delimiter = ',', value_parser = clap::value_parser!(u16).range(100..600))]
     pub expect_status: Vec<u16>,
     /// Trust the certificates of this PEM file instead of this machine's

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use base::units::{show_count, show_duration, show_rate};
 use measure::{Histogram, Latency};
 use report::{AgentsReport, ObjectiveStatus, RunResults, ServerResults, Verdict};
-use url_load::{LoadConfig, LoadObjective, LoadOutcome, grpc_status_name};
+use url_load::{LoadConfig, LoadObjective, LoadOutcome, status_name};
 use workload::Profile;
 
 const PERCENTILES: [(&str, f64); 5] = [("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("p99.9", 0.999), ("max", 1.0)];
@@ -41,9 +41,8 @@ pub fn summary(url: &str, config: &LoadConfig<'_>, outcome: &LoadOutcome, result
         let shown = percentiles(&report.service).into_iter().map(|(name, latency)| format!("{name} {}", show(latency)));
         row("service", shown.collect::<Vec<_>>().join("   "));
     }
-    let statuses = outcome.statuses.iter().map(|(status, count)| {
-        format!("{}: {}", grpc_status_name(*status).map_or(status.to_string(), str::to_string), show_count(*count))
-    });
+    let statuses =
+        outcome.statuses.iter().map(|(status, count)| format!("{}: {}", status_name(*status), show_count(*count)));
     row("statuses", if outcome.statuses.is_empty() { "none".into() } else { statuses.collect::<Vec<_>>().join("   ") });
     let errors: Vec<String> =
         outcome.unanswered().map(|(kind, count)| format!("{kind}: {}", show_count(count))).collect();
@@ -58,8 +57,11 @@ pub fn summary(url: &str, config: &LoadConfig<'_>, outcome: &LoadOutcome, result
         bottleneck.figures.iter().for_each(|figure| row("", figure.clone()));
     }
     results.notes.iter().for_each(|note| row("note", note.chars().map(base::escape::printable).collect()));
-    for check in results.checks.iter().filter(|check| check.verdict == Verdict::Invalid) {
-        row("FAILED", check.reason.chars().map(base::escape::printable).collect());
+    for check in results.checks.iter().filter(|check| check.verdict != Verdict::Valid) {
+        row(
+            if check.verdict == Verdict::Invalid { "FAILED" } else { "UNKNOWN" },
+            check.reason.chars().map(base::escape::printable).collect(),
+        );
     }
     for report::Objective { name, target, measured, standing, reason, .. } in &results.objectives {
         let (standing, reason) = match standing {

@@ -117,7 +117,8 @@ fn chance_is_no_race() {
     let pairs = format!("api.pairs=[{}]", ["['post order pay', 'post order pay']"; 5].join(", "));
     run(&bench, "none", &[&TRAPS[..], &[&pairs, "phases.load=1m"]].concat()).expect(0);
     assert!(read_json(&bench.path("runs/latest/api.json"))["masks"].to_string().contains("order: status"));
-    run(&bench, "none", &TRAPS).expect(0);
+    run(&bench, "none", &TRAPS).expect(2).says(&["`POST /orders/{order_id}/merge` was not tested"]);
+    run(&bench, "none", &[&TRAPS[..], &["untested=['unjudged-write']"]].concat()).expect(0);
 }
 
 /// The kill also ends the session, so the client must log in again.
@@ -183,8 +184,11 @@ fn a_search_saves_each_bug_once_and_can_excuse_it() {
     let search = ["explore", "plan.toml", "--openapi", &example("openapi.yaml"), "--times", "3"];
     bench.assize(&search).expect(1).says(&["1 distinct failure", "of the file's 11 writes"]);
     bench.assize(&["run", "runs/explore/latest/failures/1.toml"]).expect(1);
-    let known =
-        ["explore.known=[{ kind = 'request-race', place = 'likes' }]", "explore.faults=[]", "untested=['out-of-time']"];
+    let known = [
+        "explore.known=[{ kind = 'request-race', place = 'likes' }]",
+        "explore.faults=[]",
+        "untested=['out-of-time', 'POST /posts/{id}/notify']",
+    ];
     bench.assize(&with_settings(&search, &known)).expect(0).says(&["a known failure"]);
 }
 

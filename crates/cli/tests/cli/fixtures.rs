@@ -9,6 +9,7 @@ use crate::bench::{Bench, with_settings};
 const PLAN: &str = r#"
 workload.kind = "job"
 phases.load = "100ms"
+untested = ["fixture.teardown"]
 client = { kind = "job", command = "sleep 0.05; cat {dir}/loaded {dir}/address" }
 data.rows = { count = 3, columns.id = { kind = "sequence", prefix = "row " } }
 
@@ -42,7 +43,7 @@ fn the_setup_runs_once_for_each_snapshot_and_the_teardown_always() {
     bench.write("plan.toml", PLAN);
     let run = |set: &[&str]| bench.assize(&with_settings(&["run", "plan.toml"], set));
     let loaded = || fs::read_to_string(bench.path("runs/latest/jobs/baseline/stdout")).expect("an output");
-    run(&[]).expect(0).says(&["step 1 of `fixture.teardown` failed"]);
+    run(&["untested=[]"]).expect(2).says(&["step 1 of `fixture.teardown` failed"]);
     assert_eq!(steps(&bench), ["setup", "teardown"]);
     assert!(loaded().starts_with(&bench.assize(&["data", "plan.toml"]).expect(0).says(&["\"row 3\""]).out));
 

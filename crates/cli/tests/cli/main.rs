@@ -143,6 +143,7 @@ mod tokens;
 mod toxiproxy;
 mod transactions;
 mod trial;
+mod twins;
 mod unsupported_faults;
 mod values;
 mod virtual_limits;

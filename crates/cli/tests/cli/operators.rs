@@ -49,11 +49,12 @@ fn text(output: &CommandOutput) -> String {
 fn a_trial_tries_the_probes_and_the_actions() {
     testkit::require!(virtual time);
     let actions = "system.actions={ flush = 'true', compact = 'echo no room >&2; false' }";
-    cluster("try", &["system.replica=GET /dump", actions]).expect(0).says(&[
+    cluster("try", &[actions, "untested=['compact']"]).expect(0);
+    cluster("try", &["system.replica=GET /dump", actions]).expect(2).says(&[
         "leader: n1",
         "`system.replica` works on n3",
         "the action `flush` works on n1",
-        "warning: the action `compact` has failed on n2",
+        "warning: the action `compact` has failed on n3",
         "no room",
     ]);
     cluster("try", &["system.replica=exit 1"]).expect(2).says(&["`system.replica` has failed on every node"]);

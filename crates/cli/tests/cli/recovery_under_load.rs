@@ -32,21 +32,23 @@ fn an_overload_that_outlasts_its_fault_fails() {
     let costs = "system.vars.costs=0.1 0.3";
     run(&[costs]).expect(1).says(&["did not recover: under the load"]);
     run(&[costs, "client.timeout=20s"]).expect(1).says(&["backlog"]);
-    run(&[costs, "phases.load=10s"]).expect(0);
+    run(&[costs, "phases.load=10s"]).expect(1).says(&["did not recover: under the load", "the load lasted"]);
 }
 
 #[test]
 fn only_errors_of_the_server_show_an_overload() {
     testkit::require!(virtual time);
     run(&["system.vars.costs=0.1 0.2 500"]).expect(1).says(&["did not recover: under the load"]);
-    run(&["system.vars.costs=0.1 0.2 401"]).expect(0);
+    run(&["system.vars.costs=0.1 0.2 401"]).expect(2).says(&["requests are refused"]);
 }
 
 #[test]
 fn a_shrinking_backlog_and_an_intended_overload_pass() {
     testkit::require!(virtual time);
     run(&["system.vars.costs=0.19 0.19", "client.timeout=5s"]).expect(0);
-    run(&["system.vars.costs=0.25 0.25"]).expect(0);
+    let overload = "system.vars.costs=0.25 0.25";
+    run(&[overload]).expect(1).says(&["error share after the faults"]);
+    run(&[overload, "objectives.error_share=100%"]).expect(0);
 }
 
 #[test]

@@ -94,6 +94,26 @@ fn a_killed_suite_takes_its_cases_along_and_resumes() {
 }
 
 #[test]
+#[ignore = "wall clock: cargo xtask test"]
+fn a_resumed_suite_repeats_a_case_whose_program_has_changed() {
+    let bench = Bench::new();
+    bench.write("job.sh", "echo 1\n");
+    let client = "client = { kind = 'job', command = 'sh job.sh' }";
+    bench.write("job.toml", &format!("workload.kind = 'job'\nphases.load = '100ms'\n{client}"));
+    let suite = |limit: &str| {
+        format!("[[case]]\nid = 'job'\nplan = 'job.toml'\n[[case]]\nid = 'sim'\nsim = 'raft-kv'\nargs = [{limit}]")
+    };
+    bench.write("suite.toml", &suite("'--for', '987s'"));
+    let mut parent = bench.command(&["suite", "suite.toml", "-j1"]).stdout(Stdio::null()).spawn().unwrap();
+    wait_until("the second case runs", || statuses(&bench) == "job passed, sim running");
+    parent.kill().and_then(|()| parent.wait()).unwrap();
+
+    bench.write("job.sh", "echo 22\n");
+    bench.write("suite.toml", &suite("'--times', '1'"));
+    bench.assize(&["suite", "suite.toml", "--resume"]).expect(0).says(&["resuming, 2 left of 2 cases", "2 passed"]);
+}
+
+#[test]
 fn a_retry_excuses_no_violation_and_an_expectation_no_other_anomaly() {
     let bench = Bench::new();
     let cases = "retries = 1\n[[case]]\nid = 'bug'\nset.system.bug = 'lost-write'\n\

@@ -197,7 +197,7 @@ impl Check {
     /// The network probe; `None` for a command. Its inner result is the response, or why that did
     /// not match.
     fn request(&self, servers: &Servers<'_>, node: NodeId, limit: Duration) -> Option<Probe<Result<Vec<u8>, String>>> {
-        let templates = NodeTemplates::new(servers, node);
+        let templates = NodeTemplates::new(servers, node).with("{prefix}", servers.site.prefix.clone());
         match self {
             Check::Command(_) => None,
             Check::Http { port, method, path, matches, expect } => {

@@ -14,7 +14,9 @@ use super::workload::Workload;
 const KUSTOMIZE_FILES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
 /// A folder of manifests is flat, or has a folder for each part.
-const MAX_DEPTH: usize = 3;
+const USUAL_DEPTH: usize = 3;
+/// Links may lead in a circle.
+const MAX_DEPTH: usize = 12;
 const MAX_FILE_BYTES: u64 = 64 << 20;
 
 /// The objects that a run deploys.
@@ -26,31 +28,53 @@ pub struct Manifests {
 
 /// Whether a file or a folder has manifests, a Kustomization or a chart.
 pub fn has_manifests(path: &Path) -> bool {
-    is_kustomize_folder(path) || !manifest_files(path, MAX_DEPTH).is_empty()
+    is_kustomize_folder(path) || data_files(path, USUAL_DEPTH).iter().any(|file| is_manifest(file) == Ok(true))
 }
 
 fn is_kustomize_folder(path: &Path) -> bool {
     KUSTOMIZE_FILES.iter().any(|file| path.join(file).is_file())
 }
 
-/// The files with a top-level `apiVersion`. Others, such as a chart's values, may lie beside them.
-fn manifest_files(path: &Path, depth: usize) -> Vec<PathBuf> {
+/// The files of YAML or JSON.
+fn data_files(path: &Path, depth: usize) -> Vec<PathBuf> {
     if path.is_dir() {
         let entries = path.read_dir().into_iter().flatten().flatten();
         let mut paths =
             Vec::from_iter(entries.filter(|it| !it.file_name().to_string_lossy().starts_with('.')).map(|it| it.path()));
         paths.sort();
         paths.retain(|path| depth > 0 || !path.is_dir());
-        return paths.iter().flat_map(|path| manifest_files(path, depth.saturating_sub(1))).collect();
+        return paths.iter().flat_map(|path| data_files(path, depth.saturating_sub(1))).collect();
     }
     let extension = path.extension().unwrap_or_default();
-    let is_candidate = EXTENSIONS.iter().any(|it| extension.eq_ignore_ascii_case(it))
-        && path.metadata().is_ok_and(|file| file.is_file() && file.len() <= MAX_FILE_BYTES);
-    let has_api_version = |text: String| {
-        text.lines().any(|line| line.starts_with("apiVersion:"))
-            || (text.trim_start().starts_with('{') && text.contains("apiVersion") && text.contains("metadata"))
+    let has_extension = EXTENSIONS.iter().any(|it| extension.eq_ignore_ascii_case(it));
+    Vec::from_iter(has_extension.then(|| path.to_path_buf()))
+}
+
+/// Other files, such as a chart's values, may lie beside the manifests. One that cannot be read may be either.
+fn is_manifest(file: &Path) -> Result<bool, String> {
+    let unreadable = |error| format!("`{}` cannot be read: {}", file.display(), base::io_error::explain(&error));
+    let metadata = file.metadata().map_err(unreadable)?;
+    if !metadata.is_file() || metadata.len() > MAX_FILE_BYTES {
+        return Err(format!("`{}` is no ordinary file of at most {} MiB", file.display(), MAX_FILE_BYTES >> 20));
+    }
+    let text = std::fs::read(file).and_then(|bytes| base::text::decode_lossy(&bytes)).map_err(unreadable)?;
+    Ok(text.split("\n---").any(has_api_version))
+}
+
+/// Whether a document has that key at its top level.
+fn has_api_version(document: &str) -> bool {
+    let lines = document.lines().map(|line| line.strip_prefix("---").unwrap_or(line));
+    let mut lines =
+        lines.filter(|line| !line.trim().is_empty() && !line.trim_start().starts_with(['#', '%'])).peekable();
+    let Some(first) = lines.peek().copied() else { return false };
+    if first.trim_start().starts_with('{') {
+        return document.contains("apiVersion") && document.contains("metadata");
+    }
+    let indentation = &first[..first.len() - first.trim_start().len()];
+    let is_key = |line: &str| {
+        line.split_once(':').is_some_and(|(key, _)| key.trim_end().trim_matches(['"', '\'']) == "apiVersion")
     };
-    Vec::from_iter((is_candidate && base::text::read(path).is_ok_and(has_api_version)).then(|| path.to_path_buf()))
+    lines.any(|line| is_key(line.strip_prefix(indentation).unwrap_or(line)))
 }
 
 impl Manifests {
@@ -77,7 +101,13 @@ impl Manifests {
             let hooks = object["metadata"]["annotations"]["helm.sh/hook"].as_str();
             object["metadata"].is_object() && hooks.is_none_or(|hooks| hooks.contains("-install"))
         });
-        Manifests { objects }
+        let mut manifests = Manifests { objects };
+        for (workload, minimum) in Vec::from_iter(manifests.objects.iter().filter_map(autoscaled_minimum)) {
+            if manifests.workloads().iter().any(|it| it.name == workload && it.replicas.len() < minimum as usize) {
+                manifests.set_replicas(&workload, minimum);
+            }
+        }
+        manifests
     }
 
     /// The objects of one kind.
@@ -100,6 +130,17 @@ impl Manifests {
     }
 }
 
+/// The workload of an autoscaler, and the fewest pods that it leaves it. A run has no autoscaler, and starts so many.
+fn autoscaled_minimum(object: &Value) -> Option<(String, u32)> {
+    let key = match text(&object["kind"]) {
+        "HorizontalPodAutoscaler" => "minReplicas",
+        "ScaledObject" => "minReplicaCount",
+        _ => return None,
+    };
+    let minimum = object["spec"][key].as_u64().unwrap_or(1).max(1).try_into().ok()?;
+    Some((text(&object["spec"]["scaleTargetRef"]["name"]).into(), minimum))
+}
+
 /// The arguments with which `kubectl` reads this path.
 fn source_arguments(path: &Path) -> Result<Vec<String>, String> {
     let shown = path.display();
@@ -109,7 +150,10 @@ fn source_arguments(path: &Path) -> Result<Vec<String>, String> {
     if is_kustomize_folder(path) {
         return Ok(vec![format!("--kustomize={shown}")]);
     }
-    let files = if path.is_dir() { manifest_files(path, MAX_DEPTH) } else { vec![path.to_path_buf()] };
+    let mut files = Vec::from_iter((!path.is_dir()).then(|| path.to_path_buf()));
+    for file in if path.is_dir() { data_files(path, MAX_DEPTH) } else { Vec::new() } {
+        files.extend(is_manifest(&file)?.then_some(file));
+    }
     for folder in files.iter().filter(|file| *file != path).filter_map(|file| file.parent()) {
         let shown = folder.display();
         if folder.join("Chart.yaml").is_file() {
@@ -124,4 +168,37 @@ fn source_arguments(path: &Path) -> Result<Vec<String>, String> {
     }
     // The value of the option is a line of CSV.
     Ok(files.iter().map(|file| format!("--filename=\"{}\"", file.display().to_string().replace('"', "\"\""))).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_manifest_is_recognised_however_it_was_saved() {
+        let folder = tempfile::tempdir().unwrap();
+        let check = |bytes: &[u8]| {
+            let file = folder.path().join("web.yaml");
+            std::fs::write(&file, bytes).unwrap();
+            is_manifest(&file).unwrap()
+        };
+        assert!(check(b"# Gr\xf6\xdfe\r\nkind: Service\r\napiVersion: v1\r\n"));
+        assert!(check(b"---\n  kind: Service\n  \"apiVersion\" : v1\n"));
+        assert!(check(b"# empty\n--- {apiVersion: v1, metadata: {name: web}}"));
+        assert!(!check(b"replicas: 2\nextra:\n  apiVersion: v1\n"));
+        assert!(is_manifest(&folder.path().join("gone.yaml")).unwrap_err().contains("gone.yaml"));
+    }
+
+    #[test]
+    fn an_autoscaled_workload_starts_with_at_least_its_minimum() {
+        let replicas = |spec: Value| {
+            let web = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec});
+            let scaling = json!({"scaleTargetRef": {"name": "web"}, "minReplicas": 3});
+            let autoscaler = json!({"kind": "HorizontalPodAutoscaler", "metadata": {}, "spec": scaling});
+            Manifests::from_objects(vec![web, autoscaler]).workloads()[0].replicas.len()
+        };
+        assert_eq!([json!({}), json!({"replicas": 1}), json!({"replicas": 5})].map(replicas), [3, 3, 5]);
+    }
 }

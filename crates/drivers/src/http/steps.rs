@@ -23,9 +23,9 @@
 //! Redirects to known servers are followed as `redirects` says. By default they are, unless the plan
 //! expects a status, lists the redirect's status as refused, or takes the header `Location`.
 //!
-//! A result lists the extracted values under `took`, and a failed check under `wrong`. A step with
-//! a failed check has still taken effect: it is `ok` with [`ErrorKind::Unexpected`]. An unexpected
-//! status is `info`, or `fail` for a read-only step.
+//! A result lists the extracted values under `took`, a failed check under `wrong`, and a redirect that could not
+//! be followed under `redirect`. A step with a failed check has still taken effect: it is `ok` with [`ErrorKind::Unexpected`]. An unexpected
+//! status is `info`, or `fail` for a read-only step. So are errors in GraphQL's form, unless the step looks at them.
 
 use std::time::SystemTime;
 
@@ -37,6 +37,7 @@ use sut::{FurtherHost, Site};
 use url::Url;
 
 use crate::http::events::{EventRules, Events};
+use crate::http::graphql;
 use crate::http::http_client::Exchange;
 use crate::http::http1::{self, Response};
 
@@ -203,7 +204,8 @@ impl StepExchange {
                 answer.completion.result = u64::from(status);
             }
             if step.get("take_on_error").is_some() {
-                answer.body = Datum::map([("result", success(&taken, None, &redactor).body)]).recorded_as(answer.body);
+                answer.body =
+                    Datum::map([("result", success(&taken, None, None, &redactor).body)]).recorded_as(answer.body);
             }
             return answer;
         }
@@ -214,13 +216,23 @@ impl StepExchange {
             _ => (self.events.as_ref().and_then(|events| stream::mismatch(step, events, &response, &redactor)))
                 .or_else(|| response.first_mismatch(step, &taken, &redactor)),
         };
+        if mismatch.is_none() && graphql::has_errors(response.page.text.as_bytes()) && !looks_at_errors(step) {
+            let excerpt = redactor.excerpt(&response.page);
+            return failure(invocation, ErrorKind::Unexpected, &format!("was answered with GraphQL errors: {excerpt}"));
+        }
         match mismatch {
             Some(why) if step.get("wrong_is_error").is_some() => {
                 failure(invocation, ErrorKind::Unexpected, &format!("got another answer: {why}"))
             }
-            _ => success(&taken, mismatch.as_deref(), &redactor),
+            _ => success(&taken, mismatch.as_deref(), self.unfollowed_redirect.as_deref(), &redactor),
         }
     }
+}
+
+/// Whether a step checks or takes something below `/errors`.
+fn looks_at_errors(step: &Datum) -> bool {
+    let mut parts = ["json", "includes", "json_regex", "present", "checks", "until", "take"].into_iter();
+    parts.any(|name| step.get(name).is_some_and(|part| part.to_string().contains("\"/errors")))
 }
 
 /// Why the check of a poll does not hold.
@@ -232,8 +244,8 @@ fn poll_mismatch(step: &Datum, response: &StepResponse<'_>, redactor: &Redactor)
     response.mismatch(until, step.recorded().get("until")?, redactor)
 }
 
-/// The result of a step that took effect. `mismatch` describes a failed check.
-fn success(taken: &Taken, mismatch: Option<&str>, redactor: &Redactor) -> Answer {
+/// The result of a step that took effect. `mismatch` describes a failed check, and `redirect` one that led nowhere.
+fn success(taken: &Taken, mismatch: Option<&str>, redirect: Option<&str>, redactor: &Redactor) -> Answer {
     let mut completion = Completion::ok(history::NIL);
     if mismatch.is_some() {
         completion.error = ErrorKind::Unexpected;
@@ -242,7 +254,9 @@ fn success(taken: &Taken, mismatch: Option<&str>, redactor: &Redactor) -> Answer
     let recorded: Vec<_> = took.iter().map(|(name, value)| (name.clone(), redactor.taken(name, value))).collect();
     let body = |took: Vec<(Datum, Datum)>| {
         let took = (!took.is_empty()).then(|| ("took", Datum::map(took)));
-        let fields: Vec<_> = took.into_iter().chain(mismatch.map(|mismatch| ("wrong", mismatch.into()))).collect();
+        let remarks = [("wrong", mismatch), ("redirect", redirect)];
+        let remarks = remarks.into_iter().filter_map(|(name, text)| Some((name, text?.into())));
+        let fields: Vec<_> = took.into_iter().chain(remarks).collect();
         if fields.is_empty() { Datum::Nil } else { Datum::map(fields) }
     };
     Answer { completion, body: if took == recorded { body(took) } else { body(took).recorded_as(body(recorded)) } }
@@ -338,7 +352,8 @@ impl Exchange for StepExchange {
         if !std::mem::replace(&mut self.under_way, true) {
             self.request = StepRequest::first(sent(&invocation.body), &self.request.path);
             put_parts(&invocation.body, &mut self.request.body);
-            self.needs_body = extract::needs_body(&invocation.body);
+            let parts = [self.request.path.as_bytes(), &self.request.body];
+            self.needs_body = extract::needs_body(&invocation.body) || parts.into_iter().any(graphql::may_be_query);
             self.began = self.now;
         }
         self.request.node = node;

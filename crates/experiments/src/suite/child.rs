@@ -155,6 +155,11 @@ impl Attempt {
 
     /// Builds the result. `None` if the job was interrupted without proving a violation.
     pub fn finish(mut self, job: &Job, status: ExitStatus) -> Option<AttemptResult> {
+        // A saved failure that has moved ends with the run of the variation that shows it.
+        if matches!(job.target, Target::Plan(_)) {
+            let last_run = self.stdout_events().filter_map(|event| Some(event["folder"].as_str()?.into())).last();
+            self.folder = last_run.or(self.folder.take());
+        }
         let duration = self.job_exit.map_or_else(Instant::now, |(_, at)| at) - self.started;
         let seconds = Some((duration.as_secs_f64() * 1e3).round() / 1e3);
         let mut record = CaseRecord { seconds, run: self.run_name(), ..CaseRecord::pending(job) };
@@ -195,6 +200,10 @@ impl Attempt {
             Some(code @ 0..=2) if results.is_object() => check(job, code, verdict, &results),
             _ => (code.filter(|code| (64..=70).contains(code)).unwrap_or(UNAVAILABLE), self.error_message(status)),
         };
+        if record.exit_code != 0 && record.message.is_empty() {
+            record.message =
+                fs::read_to_string(&self.stderr).unwrap_or_default().trim().trim_start_matches("note: ").into();
+        }
         record.status = match record.exit_code {
             0 => CaseStatus::Passed,
             1 => CaseStatus::Failed,

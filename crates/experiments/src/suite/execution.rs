@@ -33,7 +33,7 @@ pub struct Execution<'a> {
 
 impl<'a> Execution<'a> {
     /// Starts a new execution; or with `resume`, continues the latest one of the same cases if that was
-    /// killed or interrupted. A case that has changed since then runs again.
+    /// killed or interrupted. A case runs again if it, or one of its programs, has changed since then.
     ///
     /// # Errors
     /// If the folder cannot be written.
@@ -50,15 +50,18 @@ impl<'a> Execution<'a> {
             file: suite.file_from(runs),
             started: record::now(),
             cases: jobs.iter().map(CaseRecord::pending).collect(),
+            programs: jobs.iter().map(|job| (job.case_id.clone(), job.programs_fingerprint(runs))).collect(),
             ..SuiteRecord::default()
         };
         let (folder, lock) = match unfinished(jobs, past).filter(|_| resume) {
             Some((folder, old, lock)) => {
                 record.started = old.started.clone();
                 record.seconds = old.seconds;
-                let same =
-                    record.cases.iter_mut().zip(&old.cases).filter(|(new, old)| new.fingerprint == old.fingerprint);
-                for (new, old) in same {
+                let has_same_programs = |job: &Job| record.programs.get(&job.case_id) == old.programs.get(&job.case_id);
+                for ((new, old), job) in record.cases.iter_mut().zip(&old.cases).zip(jobs) {
+                    if new.fingerprint != old.fingerprint || !has_same_programs(job) {
+                        continue;
+                    }
                     if old.status.has_result() {
                         *new = CaseRecord { options: new.options.clone(), ..old.clone() };
                     } else {

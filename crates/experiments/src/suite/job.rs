@@ -46,6 +46,8 @@ pub struct Job {
     pub(crate) seed: u64,
     /// Whether the case or its plan sets the seed.
     pub(crate) has_own_seed: bool,
+    /// The seed of its plan, if that is a failure which a search has saved.
+    pub(crate) saved_seed: Option<u64>,
     /// The name of the system under test.
     pub(crate) system: String,
     /// The effective plan; empty for a seed search.
@@ -54,6 +56,8 @@ pub struct Job {
     pub(crate) plan: Arc<EffectivePlan>,
     /// Cached missing dependencies. Shared by repetitions, because detection may start programs.
     pub(crate) missing: Arc<OnceLock<Vec<String>>>,
+    /// The same for [`programs_fingerprint`](Job::programs_fingerprint).
+    pub(crate) programs: Arc<OnceLock<String>>,
 }
 
 impl Job {
@@ -77,10 +81,12 @@ impl Job {
             target,
             seed: 1,
             has_own_seed: false,
+            saved_seed: None,
             system: String::new(),
             effective: String::new(),
             plan: Arc::default(),
             missing: Arc::default(),
+            programs: Arc::default(),
         };
         let mut explicit_seed = settings.seed;
         match &mut job.target {
@@ -95,6 +101,7 @@ impl Job {
                 }
                 let (plan, has_seed) = read_plan(name, &settings.set).map_err(|text| in_case(&text))?;
                 explicit_seed = explicit_seed.or(has_seed.then_some(plan.seed.0));
+                job.saved_seed = (has_seed && plan.settings.has("virtual.found_with")).then_some(plan.seed.0);
                 job.testbed = plan.backend.name;
                 job.exclusive = !plan.backend.virtual_time;
                 job.estimate = estimate(&plan);
@@ -161,7 +168,11 @@ impl Job {
             Target::Explore(plan) => ("explore", plan),
             Target::SeedSearch(protocol) => ("sim", protocol),
         };
-        let mut words = vec![command.into(), subject.clone(), "--seed".into(), self.seed.to_string()];
+        let mut words = vec![command.into(), subject.clone()];
+        // With a seed, a saved failure that does not repeat would pass without its variations.
+        if command != "run" || self.saved_seed != Some(self.seed) {
+            words.extend(["--seed".into(), self.seed.to_string()]);
+        }
         let mut set = self.settings.set.clone();
         if !self.settings.is_seed_search() {
             words.extend((self.settings.strict != Some(false) && command != "explore").then(|| "--strict".into()));
@@ -214,6 +225,15 @@ impl Job {
             "{:016x}",
             base::Fingerprint::of(&(self.arguments(), &self.effective, self.expected().name(), conditions))
         )
+    }
+
+    /// Changes when a program or a file does that its plan names.
+    pub(crate) fn programs_fingerprint(&self, runs: &Path) -> String {
+        let find = || {
+            let versions = runner::snapshot::named_file_versions(&self.plan, runs).unwrap_or_default();
+            format!("{:016x}", base::Fingerprint::of(&versions))
+        };
+        self.programs.get_or_init(find).clone()
     }
 
     /// The dependencies missing on this machine, each with an install hint.

@@ -41,6 +41,8 @@ pub struct SuiteRecord {
     pub seconds: f64,
     /// The cases, in the order in which they start.
     pub cases: Vec<CaseRecord>,
+    /// For each case, a fingerprint of the programs that it had when the execution began or was resumed.
+    pub(crate) programs: BTreeMap<String, String>,
     /// How many lines of the system ran and how many it has, if the cases collect line coverage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lines: Option<(usize, usize)>,

@@ -3,17 +3,19 @@
 //! Random faults and schedules have no end, so the time that runs out for them is no gap. The tests of a
 //! recording or an API are a finite list.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use api::{TestLedger, TestName};
+use api::{LearningRecord, TestLedger, TestName};
 use base::units::show_duration;
 use report::{Untested, UntestedKind, UntestedList};
 
 use crate::coverage::Coverage;
+use crate::kinds::ACTION;
 use crate::reporting::recording::settled_ledger;
 use crate::reporting::summary::{counted, faults_by_kind, reason_signature, tally};
 use crate::search_run::SearchRun;
-use crate::space::{BasePlan, PlanApi};
+use crate::space::BasePlan;
 use crate::strategies::{pairs, request_calls};
 
 /// A reason for no verdict keeps recurring if so many runs have it, and at least one in [`RECURRING_ONE_IN`].
@@ -27,6 +29,9 @@ pub(crate) fn collect(plan: &BasePlan, runs: &[SearchRun], coverage: &Coverage, 
     let mut list = UntestedList::default();
     let ledger = settled_ledger(runs, coverage);
     list.extend(ledger.untested());
+    // A search that is aimed at some pairs does not ask for the other writes.
+    let learning = plan.api.aimed_pairs.is_empty().then_some(&plan.api.learning);
+    list.extend(learning.into_iter().flat_map(LearningRecord::untested));
     if plan.api.has_recording {
         list.extend(ledger.never_raced(&plan.api.pairs));
     }
@@ -35,7 +40,8 @@ pub(crate) fn collect(plan: &BasePlan, runs: &[SearchRun], coverage: &Coverage, 
         list.extend(unused_faults(plan, runs, coverage));
         list.extend(plan.faults.restarts.untested_upgrade(&plan.faults.kinds));
         list.extend(recurring_reasons(runs));
-        list.extend(unlearnt_writes(&plan.api));
+        list.extend(learning.into_iter().flat_map(untried_writes));
+        list.extend(untested_actions(plan, runs));
         let left = tests_without_turn(plan, coverage, &ledger);
         let reason = out_of_time_reason(left.len(), ledger.ends().count(), runs, jobs);
         list.extend(left.iter().map(|test| out_of_time(test, &reason, plan)));
@@ -98,12 +104,26 @@ fn recurring_reasons(runs: &[SearchRun]) -> Vec<Untested> {
     reasons.into_iter().map(entry).collect()
 }
 
-fn unlearnt_writes(api: &PlanApi) -> Option<Untested> {
-    let left = api.learning.writes.saturating_sub(api.learning.writes_tried);
-    let reason =
-        format!("learning has ended before {}; start a new search with a longer `--for`", counted(left, "write"));
-    (api.learning.is_unfinished && left > 0)
-        .then(|| Untested::new(UntestedKind::OutOfTime, "the rest of the API", reason))
+fn untried_writes(learning: &LearningRecord) -> impl Iterator<Item = Untested> {
+    let reason = "learning has ended before its turn; start a new search with a longer `--for`";
+    let untried = learning.untried.iter().filter(|_| learning.is_unfinished);
+    untried.map(move |write| Untested::new(UntestedKind::OutOfTime, write, reason))
+}
+
+/// The actions of the system that have worked in no run, if the failure model has actions.
+fn untested_actions(plan: &BasePlan, runs: &[SearchRun]) -> Vec<Untested> {
+    if !plan.faults.kinds.iter().any(|kind| **kind == ACTION) || plan.api.is_tested {
+        return Vec::new();
+    }
+    let mut names = BTreeSet::from_iter(plan.nodes.actions.values().flatten().map(String::as_str));
+    for fault in runs.iter().flat_map(|run| run.case.effective_faults()) {
+        names.remove(fault.name_in("name").unwrap_or_default());
+    }
+    let entry = |name: &str| match runs.iter().flat_map(|run| &run.effects.failed_actions).find(|it| it.0 == name) {
+        Some((_, error)) => Untested::new(UntestedKind::FailedAction, name, format!("it has always failed: {error}")),
+        None => Untested::new(UntestedKind::OutOfTime, name, "no run has had this action yet; search for longer"),
+    };
+    names.into_iter().map(entry).collect()
 }
 
 /// Those that the strategies would still draw.

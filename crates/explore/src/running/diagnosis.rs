@@ -34,7 +34,8 @@ pub(crate) fn explain(runner: &CaseRunner<'_>, run: &SearchRun) -> Vec<String> {
         }
     }
     let record: RunRecord = runner.folder(run).and_then(|folder| folder.read_json("run.json")).unwrap_or_default();
-    let notes = if results.notes.is_empty() { record.notes } else { results.notes };
+    let notes =
+        if results.notes.is_empty() { record.notes.into_iter().map(|it| it.text).collect() } else { results.notes };
     // In virtual time, the first note only describes the testbed.
     let notes = notes.into_iter().skip(usize::from(runner.plan.testbed.is_traced));
     lines.extend(notes.filter(|note| !runner.plan.warnings.contains(note)).map(|note| format!("note: {note}")));

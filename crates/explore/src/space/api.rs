@@ -48,15 +48,12 @@ impl PlanApi {
         })
     }
 
-    /// Keeps only these pairs, in their order. A step of a recording may be named without its number.
+    /// Keeps only the tests of these pairs, in their order: also those at a limit, by a second user and with faults. A
+    /// step of a recording may be named without its number.
     pub(super) fn aim_at(&mut self, aimed: &[Vec<String>]) -> Result<(), RunError> {
         let mut chosen = Vec::new();
         for names in aimed {
-            let is_meant = |pair: &&RequestPair| {
-                let short = pair.test().without_numbers();
-                let is_reversed = short.operations().iter().rev().eq(names);
-                pair.operations == *names || short.operations() == names || is_reversed
-            };
+            let is_meant = |pair: &&RequestPair| self.are_named(&pair.operations, names);
             let mut found = Vec::from_iter(self.pairs.iter().filter(is_meant).map(|pair| pair.operations.clone()));
             if found.is_empty() {
                 found.push(names.iter().map(|name| self.full_name(name)).collect::<Result<_, _>>()?);
@@ -67,9 +64,22 @@ impl PlanApi {
                 is_urgent: true,
             }));
         }
+        let is_chosen = |write: &String| chosen.iter().any(|pair| pair.operations.contains(write));
+        let calling = self.writes.iter().take(self.writes_that_call_services);
+        self.writes_that_call_services = calling.filter(|write| is_chosen(write)).count();
+        self.writes.retain(is_chosen);
         self.pairs = chosen;
-        self.writes.clear();
+        self.aimed_pairs = aimed.to_vec();
         Ok(())
+    }
+
+    /// Whether these are the operations with those names, in any order.
+    fn are_named(&self, operations: &[String], names: &[String]) -> bool {
+        let is_named = |(operation, name): (&String, &String)| {
+            operation == name || (self.has_recording && api::names_step(name, operation))
+        };
+        let in_order = operations.iter().zip(names).all(is_named);
+        operations.len() == names.len() && (in_order || operations.iter().rev().zip(names).all(is_named))
     }
 
     /// That of the first operation or step with this name.

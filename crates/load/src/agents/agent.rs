@@ -186,6 +186,7 @@ impl PollResponder {
         for (outbox, grant) in self.outboxes.iter().zip(&poll.grants) {
             outbox.grant.store(*grant, Ordering::Relaxed);
         }
+        self.control.set_overtime(poll.overtime);
         if poll.abort {
             self.control.abort();
         } else if poll.stop {

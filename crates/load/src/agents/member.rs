@@ -178,7 +178,7 @@ impl TeamMember {
                 let grants = self.grant(stage);
                 let stop = control.is_stopped();
                 let abort = control.is_aborted();
-                self.send(Poll { grants, stop, abort, ..Poll::default() });
+                self.send(Poll { grants, overtime: control.overtime(), stop, abort, ..Poll::default() });
             }
         }
         Ok(())

@@ -44,6 +44,8 @@ pub(crate) struct Poll {
     pub stage: Option<StageOrder>,
     /// For each thread, the first index that it may not use.
     pub grants: Vec<u64>,
+    /// See [`Control::set_overtime`](crate::Control::set_overtime).
+    pub overtime: Duration,
     pub stop: bool,
     pub abort: bool,
 }

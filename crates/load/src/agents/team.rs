@@ -133,6 +133,7 @@ impl AgentTeam {
         let mut last_tick = start + 2 * POLL_INTERVAL;
         while self.members.iter().any(TeamMember::is_busy) {
             thread::sleep(POLL_INTERVAL);
+            stage.order.length = length + control.overtime();
             for member in self.members.iter_mut().filter(|member| member.is_busy()) {
                 member.advance(&mut stage, control)?;
                 if let Some(loss) = &member.results.lost {

@@ -294,6 +294,9 @@ impl SimulatedRun<'_, '_> {
         self.next_tick = now + TICK;
         self.journal.set_now(now);
         self.journal.tick(&tick, None)?;
+        if stage.phase == Phase::Load {
+            source.set_overtime(now, self.journal.overtime());
+        }
         if self.scheduler.stops_early(&tick, self.journal)? {
             source.stop(now);
             self.scheduler.drop_schedule(&mut self.nodes, self.journal)?;

@@ -20,6 +20,7 @@ use local_backend::{
     DelayedLogs, DnsControl, FlowControl, HealthChecks, LimitControl, LinkTraffic, LocalNodes, ResourceMeter, Services,
     TappedNetwork,
 };
+use report::NoteKind;
 use runner::folder::short_path;
 use runner::logs::NodeExit;
 use runner::startup::{NotReady, start_cluster};
@@ -193,7 +194,7 @@ impl<'a> ComposeNodes<'a> {
     ///
     /// # Errors
     /// If a node's container is gone, because it is then unknown whether the node stayed up.
-    pub fn failed_helpers(&self) -> Result<Vec<String>, RunError> {
+    pub fn record_exits(&self, journal: &mut runner::Journal<'_>) -> Result<(), RunError> {
         let mut states = engine::inspect(self.tools.docker, self.project.services.keys());
         if let Some(gone) = self.services.iter().flatten().find(|service| !states.contains_key(*service)) {
             let text = format!("the container of `{gone}` was removed during the run, or the engine has stopped");
@@ -209,10 +210,10 @@ impl<'a> ComposeNodes<'a> {
             .map(|(name, node)| format!("restarts of `{name}` by its restart policy: {}", node.restarts))
             .collect::<Vec<_>>();
         states.retain(|name, state| state.exit_code != 0 && !self.services.iter().flatten().any(|node| node == name));
-        let describe = |(name, state): (&String, &ContainerState)| {
-            Some(format!("the service `{name}` ended with {}", state.exit()?))
-        };
-        Ok(states.iter().filter_map(describe).chain(restarted).collect())
+        for (name, state) in &states {
+            state.exit().into_iter().try_for_each(|exit| journal.service_ended(name, &exit))?;
+        }
+        journal.notes(NoteKind::Event, restarted)
     }
 
     /// How often the engine was seen to start a node again by itself.

@@ -78,7 +78,8 @@ impl<'a> RunningFaults<'a> {
         let change = PodChange::from_fault(&fault.spec).cloned();
         let is_planned = matches!(change, Some(PodChange::Evict | PodChange::Rollout { .. }));
         let watched = if is_planned {
-            workloads.iter().filter_map(|it| self.watched(it, fault.id)).collect()
+            let is_rollout = matches!(change, Some(PodChange::Rollout { .. }));
+            workloads.iter().filter_map(|it| self.watched(it, fault.id, is_rollout)).collect()
         } else {
             Vec::new()
         };
@@ -123,11 +124,14 @@ impl<'a> RunningFaults<'a> {
         handover::served_port(workload, &self.system.services, &endpoints)
     }
 
-    /// Only several replicas can take over from each other, and only a Service can choose among them.
-    fn watched(&self, workload: &Workload, fault: u32) -> Option<WatchedWorkload> {
+    /// Only several pods can take over from each other, and only a Service can choose among them. A rollout
+    /// can give even the single pod of a Deployment a successor first.
+    fn watched(&self, workload: &Workload, fault: u32, is_rollout: bool) -> Option<WatchedWorkload> {
+        let successors = usize::from(is_rollout && workload.kind == WorkloadKind::Deployment);
         let states = self.shared.tools.tracker.state();
         let selects_several = |service: &Value| {
-            states.pods.iter().filter(|it| it.counts_for(workload) && selects(service, &it.pod.0)).count() > 1
+            let selected = states.pods.iter().filter(|it| it.counts_for(workload) && selects(service, &it.pod.0));
+            selected.count() + successors > 1
         };
         let spreads = |name: &str| self.system.services.iter().any(|it| name_of(it) == name && selects_several(it));
         // The clients' requests may reach a workload through another one. A StatefulSet may then have one
@@ -145,6 +149,13 @@ impl<'a> RunningFaults<'a> {
     /// How a replica has failed by itself, if it has.
     pub fn failure(&self, replica: &str) -> Option<NodeExit> {
         lock(&self.history).failure(&self.shared.tools.tracker.state(), replica)
+    }
+
+    /// The same for the replicas that are no nodes, each with its exit.
+    pub fn failed_helpers(&self) -> Vec<(String, String)> {
+        let replicas = self.system.workloads.iter().flat_map(|workload| &workload.replicas);
+        let helpers = replicas.filter(|replica| !self.system.selection.nodes.contains(replica));
+        helpers.filter_map(|replica| Some((replica.clone(), self.failure(replica)?.description))).collect()
     }
 
     /// Notes on the restarts that are no failures.

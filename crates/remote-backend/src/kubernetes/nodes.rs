@@ -150,6 +150,11 @@ impl<'a> KubernetesNodes<'a> {
         [self.faults.notes(), self.agents.close()].concat()
     }
 
+    /// The replicas that are no nodes and have failed by themselves, each with its exit.
+    pub fn failed_helpers(&self) -> Vec<(String, String)> {
+        self.faults.failed_helpers()
+    }
+
     fn signal(&self, node: NodeId, signal: PodSignal) -> Option<FaultEvidence> {
         let pod = match signal {
             PodSignal::Resume => lock(&self.paused).remove(&node)?,

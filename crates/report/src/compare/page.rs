@@ -20,7 +20,8 @@ impl CompareTable {
             (ObjectiveStatus::Met, false) => ("good", "Not worse"),
             (ObjectiveStatus::Unknown, _) => ("warning", "Unknown"),
             (ObjectiveStatus::Missed, _) if self.rows.iter().any(|row| row.side.invalid > 0) => ("bad", "Invalid"),
-            (ObjectiveStatus::Missed, _) => ("bad", "Worse"),
+            (ObjectiveStatus::Missed, true) => ("bad", "Objective missed"),
+            (ObjectiveStatus::Missed, false) => ("bad", "Worse"),
         };
         let names: Vec<String> = self.rows.iter().map(|row| row_label(&row.name)).collect();
         let what = if self.over == "plan" { names.join(", ") } else { format!("{}: {}", self.over, names.join(", ")) };

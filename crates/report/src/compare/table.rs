@@ -137,8 +137,8 @@ impl CompareTable {
         self
     }
 
-    /// The overall status: `missed` if a run was invalid or a gate is missed, else `unknown` if
-    /// anything is.
+    /// The overall status: `missed` if a run was invalid, or an objective or a gate is missed, else
+    /// `unknown` if anything is.
     pub fn standing(&self) -> ObjectiveStatus {
         let gates = self.gates.iter().map(|gate| gate.standing);
         let runs = self.rows.iter().map(|row| match row.is_valid() {
@@ -146,7 +146,7 @@ impl CompareTable {
             false if row.side.invalid > 0 => ObjectiveStatus::Missed,
             false => ObjectiveStatus::Unknown,
         });
-        gates.chain(runs).max().unwrap_or_default()
+        gates.chain(runs).chain(self.rows.iter().map(|row| row.side.objectives)).max().unwrap_or_default()
     }
 
     /// Whether every run is valid. Otherwise the metrics mean nothing.

@@ -168,13 +168,17 @@ fn ratio(ratio: f64) -> String {
 pub(super) fn warnings(row: &CompareRow) -> Vec<String> {
     let name = row_label(&row.name);
     let runs = row.runs();
-    let PlanSummary { valid, broken, left_out, untrusted, .. } = &row.side;
+    let PlanSummary { valid, broken, unmet, left_out, untrusted, .. } = &row.side;
     let mut lines = Vec::new();
     if !broken.is_empty() {
         lines.push(format!(
             "{name} is valid in {valid} of {runs} runs only: its metrics include invalid or unknown runs"
         ));
         lines.extend(broken.iter().map(|run| format!("  {}", show::printable(run))));
+    }
+    if let Some(first) = unmet.first() {
+        lines.push(format!("{name} has not met its objectives in {} of {runs} runs, such as", unmet.len()));
+        lines.push(format!("  {}", show::printable(first)));
     }
     lines.extend(row.more_errors().map(|errors| format!("{name} {errors}, so it is better in nothing")));
     lines.extend(left_out.iter().map(|fault| format!("{name}: {}", show::printable(fault))));

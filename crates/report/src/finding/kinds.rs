@@ -414,10 +414,10 @@ finding_kinds! {
         fields: [id, fault],
         title: ["fault #{id} ({fault}) was not tested"],
     }
-    /// The service had not returned to its level before a fault when the load ended.
+    /// Latency or throughput had not returned to their level before a fault when the load ended.
     SlowRecovery = "slow-recovery", Warning {
         fields: [id, fault, nodes],
-        title: ["no recovery from fault {id}: {fault} of {nodes}", "no recovery from fault {id}: {fault}"],
+        title: ["slow recovery from fault {id}: {fault} of {nodes}", "slow recovery from fault {id}: {fault}"],
         signature: ["no recovery from a fault: {fault}"],
     }
     /// No other node took over after a fault that has `failover = true`.
@@ -455,10 +455,14 @@ finding_kinds! {
             "step `{step}` was never sent in the load phase",
         ],
     }
-    /// Every answer was a redirect that the client did not follow.
+    /// More than 1 % of the answers were redirects that the client did not follow, and did not expect.
     OnlyRedirects = "only-redirects", Undecided {
-        fields: [],
-        title: ["every answer was a redirect that was not followed"],
+        fields: [count, answers],
+        title: [
+            "{count} of {answers} answers were redirects that were not followed",
+            "every answer was a redirect that was not followed",
+        ],
+        signature: ["answers were redirects that were not followed"],
     }
     /// An admin operation of the plan did not succeed.
     AdminFailed = "admin-failed", Undecided {

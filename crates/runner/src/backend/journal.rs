@@ -6,11 +6,12 @@ use std::time::{Instant, SystemTime};
 use base::{NodeId, Time};
 use load::StageReport;
 use measure::{ClientStats, Latency};
-use report::{Finding, Review, SkippedFault, Untested};
+use report::{Finding, Note, NoteKind, Review, SkippedFault, Untested};
 use sut::RunError;
 
 use crate::backend::machine;
 use crate::backend::online::Violation;
+use crate::backend::recovery_watch::RecoveryWatch;
 use crate::plan::RunPlan;
 use crate::run_folder::end_record::{self, EndRecord};
 use crate::run_folder::event::{Event, Tick};
@@ -32,6 +33,9 @@ pub struct Journal<'a> {
     events: JsonLinesFile,
     faults: JsonLinesFile,
     in_force: Vec<(u32, String)>,
+    has_had_fault: bool,
+    /// Set if the load must end with its errors within their limit.
+    recovery: Option<RecoveryWatch>,
     node_warnings: Vec<Finding>,
     violations: usize,
     /// Whether the load ends after a count of operations, and so possibly early.
@@ -74,6 +78,7 @@ impl<'a> Journal<'a> {
             started_unix: unix.as_secs(),
             closed_loop: matches!(plan.load.profile, workload::Profile::Closed { .. }),
             load_length_ns: plan.phases.load.as_nanos() as u64,
+            planned_items: crate::checking::analysis::totals::planned_items(plan),
             ..RunRecord::default()
         };
         folder.write_json("run.json", &record)?;
@@ -91,6 +96,8 @@ impl<'a> Journal<'a> {
             events,
             faults,
             in_force,
+            has_had_fault: false,
+            recovery: RecoveryWatch::from_plan(plan),
             node_warnings: Vec::new(),
             violations,
             has_script: plan.system.driver_properties().has_script,
@@ -151,10 +158,8 @@ impl<'a> Journal<'a> {
         })?;
         let regions = plan.schedule.regions.as_ref().map(|regions| format!("regions: {regions}"));
         let warnings = [plan.early_stop_warning(), plan.memory_warning()];
-        for note in notes.iter().chain(&regions).chain(&plan.warnings).chain(warnings.iter().flatten()) {
-            self.note(note.clone())?;
-        }
-        Ok(())
+        self.notes(NoteKind::Setup, notes.iter().cloned().chain(regions))?;
+        self.notes(NoteKind::PlanWarning, plan.warnings.iter().cloned().chain(warnings.into_iter().flatten()))
     }
 
     /// Records the faults that the backend cannot inject. The report lists them separately.
@@ -165,11 +170,38 @@ impl<'a> Journal<'a> {
         notes.into_iter().try_for_each(|text| self.emit(Event::Note { text }))
     }
 
-    /// Shows a note now, and keeps it for the report.
-    pub fn note(&mut self, text: String) -> Result<(), RunError> {
-        self.record.notes.push(text.clone());
+    /// Shows a note now, and keeps it for the report. Its kind says whether the run may still pass.
+    pub fn note(&mut self, note: Note) -> Result<(), RunError> {
+        let text = note.text.clone();
+        self.record.notes.push(note);
         self.save_record()?;
         self.emit(Event::Note { text })
+    }
+
+    /// The same for several notes of one kind.
+    pub fn notes(&mut self, kind: NoteKind, texts: impl IntoIterator<Item = String>) -> Result<(), RunError> {
+        kind.notes(texts).try_for_each(|note| self.note(note))
+    }
+
+    /// Records that a service which is no node has ended with an error. `exit` follows "ended with".
+    pub fn service_ended(&mut self, service: &str, exit: &str) -> Result<(), RunError> {
+        let text = format!("the service `{service}` ended with {exit}");
+        let note = if self.has_had_fault {
+            NoteKind::EndedService.note(format!("{text}; if a fault has caused that, give it a restart policy"))
+        } else {
+            NoteKind::CrashedService.note(text)
+        };
+        self.note(note.about(service))
+    }
+
+    /// Records the commands of the teardown that have failed.
+    pub fn teardown_failed(&mut self, failures: Vec<String>) -> Result<(), RunError> {
+        NoteKind::FailedHook.notes(failures).try_for_each(|note| self.note(note.about("fixture.teardown")))
+    }
+
+    /// The notes so far.
+    pub(crate) fn recorded_notes(&self) -> &[Note] {
+        &self.record.notes
     }
 
     /// Records something that the plan asks for, and that this run does not test.
@@ -192,12 +224,33 @@ impl<'a> Journal<'a> {
     pub fn load_began(&mut self, at: Time) -> Result<(), RunError> {
         log::debug!("phase: load");
         self.record.load_start_ns = Some(at.nanos());
+        self.recovery.iter_mut().for_each(|watch| watch.load_began(at));
         self.save_record()?;
         self.emit(Event::Phase { at: at.seconds(), phase: "load".into() })
     }
 
-    /// Records the length of a load phase that ends by a count.
+    /// How much longer than planned the load is to go on, because its errors are not back within their limit. A
+    /// backend passes it to the load engine after each [`tick`](Self::tick).
+    pub fn overtime(&self) -> std::time::Duration {
+        self.recovery.as_ref().map(RecoveryWatch::overtime).unwrap_or_default()
+    }
+
+    /// Whether the errors of the load are back within their limit, or need not be.
+    pub fn has_load_recovered(&self) -> bool {
+        self.recovery.as_ref().is_none_or(|watch| watch.unrecovered().is_none())
+    }
+
+    /// Records the length of a load phase that has ended by a count, or has gone on until the system recovered.
     pub fn load_lasted(&mut self, length: std::time::Duration) -> Result<(), RunError> {
+        if let Some(watch) = self.recovery.take().filter(|_| self.record.stopped_ns.is_none()) {
+            self.record.unrecovered = watch.unrecovered();
+            if !watch.overtime().is_zero() {
+                self.record.load_length_ns = self.record.load_length_ns.min(length.as_nanos() as u64);
+                let lasted = Time(self.record.load_length_ns).seconds();
+                let text = format!("the load lasted {lasted:.1} s, to show whether its errors end after the faults");
+                self.note(NoteKind::Event.note(text))?;
+            }
+        }
         let length = length.as_nanos() as u64;
         if self.ends_by_count && length >= self.record.load_length_ns {
             let reason = "the load reached `phases.load` before its `count` or `iterations`; raise `phases.load`";
@@ -251,6 +304,10 @@ impl<'a> Journal<'a> {
         if !self.has_load {
             return Ok(());
         }
+        if let Some(watch) = &mut self.recovery {
+            watch.add(tick);
+            self.record.load_length_ns = watch.load_length().as_nanos() as u64;
+        }
         self.emit(Event::Tick(Tick {
             faults: self.in_force.iter().map(|(_, text)| text.clone()).collect(),
             checked: checked.map(|(checked, _)| checked),
@@ -263,7 +320,8 @@ impl<'a> Journal<'a> {
     pub fn violation(&mut self, violation: &Violation) -> Result<(), RunError> {
         let Violation { at, key, title, because } = violation;
         if self.violations < MAX_NOTED_VIOLATIONS {
-            self.record.notes.push(format!("found while the load ran, at {at}: {title} of key {key}: {because}"));
+            let text = format!("found while the load ran, at {at}: {title} of key {key}: {because}");
+            self.record.notes.push(NoteKind::Event.note(text));
             self.save_record()?;
         }
         self.violations += 1;
@@ -281,7 +339,7 @@ impl<'a> Journal<'a> {
         });
         let reason = format!("the first violation, found at {found_at}, {within}, ended the run (`check.stop`)");
         self.record.stopped_ns = Some(at.nanos());
-        self.record.notes.push(reason.clone());
+        self.record.notes.push(NoteKind::Event.note(&reason));
         self.save_record()?;
         self.emit(Event::Stopped { at: at.seconds(), reason })
     }
@@ -289,12 +347,13 @@ impl<'a> Journal<'a> {
     /// Records that the load ends now, before its time. `reason` follows "because".
     pub fn load_ends_early(&mut self, reason: &str) -> Result<(), RunError> {
         let length = self.shorten_load(self.now());
-        self.note(format!("the load was ended after {:.1} s, because {reason}", length.as_secs_f64()))
+        let text = format!("the load was ended after {:.1} s, because {reason}", length.as_secs_f64());
+        self.note(NoteKind::Event.note(text))
     }
 
     /// Records that the load ends at this time, because these objectives can no longer be met.
     pub(crate) fn objectives_lost(&mut self, at: Time, objectives: Vec<String>, why: &str) -> Result<(), RunError> {
-        let planned = Time(self.record.load_length_ns).seconds();
+        let planned = Time(self.record.load_length_ns).seconds() - self.overtime().as_secs_f64();
         let lasted = self.shorten_load(at).as_secs_f64();
         let reason = format!("the load ended after {lasted:.1} s of {planned} s, because {why}");
         let record = EarlyStopRecord { at_ns: at.nanos(), objectives, reason: reason.clone() };
@@ -308,6 +367,7 @@ impl<'a> Journal<'a> {
         let length = end.since(Time(self.record.load_start_ns.unwrap_or_default()));
         self.record.load_length_ns = self.record.load_length_ns.min(length.as_nanos() as u64 + 1);
         self.ends_by_count = false;
+        self.recovery = None;
         length
     }
 
@@ -352,12 +412,17 @@ impl<'a> Journal<'a> {
         self.folder.append(FaultFacts::FILE)?.push(facts)?;
         let text = describe_fault(fault);
         self.in_force.push((fault.id, text.clone()));
+        self.has_had_fault = true;
+        self.recovery.iter_mut().for_each(RecoveryWatch::fault_began);
         self.emit(Event::FaultBegan { at: Time(fault.start_ns).seconds(), id: fault.id, fault: text })
     }
 
     /// Records the end of a fault.
     pub(crate) fn fault_ended(&mut self, fault: &FaultRecord) -> Result<(), RunError> {
         self.in_force.retain(|(id, _)| *id != fault.id);
+        if let Some(watch) = self.recovery.as_mut().filter(|_| self.in_force.is_empty()) {
+            watch.healed(Time(fault.end_ns));
+        }
         self.faults.push(fault)?;
         let evidence = if fault.proven { fault.evidence.clone() } else { Vec::new() };
         let at = Time(fault.end_ns).seconds();

@@ -11,7 +11,7 @@ use check::{Limit, Model, Options};
 use history::event::Events;
 use history::{ErrorKind, History, OpenError, Operation, OperationSource, Phase, RecordStream, agent_times};
 use measure::{ClientStats, FaultSpan, LoopMode, Measurement, ObjectiveInputs, ResourceSample, Span, Trust};
-use report::{AgentsReport, Finding, FindingKind, RunResults, Verdict};
+use report::{AgentsReport, Finding, FindingKind, NoteKind, RunResults, Verdict};
 use sut::{MessageRecord, MessageTrace, RunError, SentOperation};
 
 use self::error_reasons::ErrorReasons;
@@ -57,7 +57,9 @@ mod statuses;
 mod steps;
 mod summary;
 mod timeline;
+pub(crate) mod totals;
 mod transactions;
+mod waits;
 
 /// Analyzes a run folder and writes `results.json`, `report.html` and `junit.xml` into it. A check
 /// that `limit` stops is `unknown`.
@@ -242,7 +244,9 @@ impl StoredRun {
 
     fn results(&self, cached_report: Option<&check::Report>) -> Result<RunResults, RunError> {
         let mut results = self.base_results();
-        results.performance.node_metrics = node_metrics::read(&self.folder, &mut results.notes);
+        let mut gaps = Vec::new();
+        results.performance.node_metrics = node_metrics::read(&self.folder, &mut gaps);
+        results.add_notes(NoteKind::MissingDiagnostics.notes(gaps));
         if !self.plan.load.is_sent || (!self.record.complete && self.history.is_empty()) {
             return Ok(self.results_without_load(results));
         }
@@ -253,12 +257,12 @@ impl StoredRun {
         let measured = self.measure();
         let trust = self.trust();
         let steps = self.add_measurements(&mut results, &measured, &trust)?;
-        results.checks = checked.iter().map(|checked| model_check(&checked.report, checked.seconds)).collect();
+        results.checks.splice(..0, checked.iter().map(|checked| model_check(&checked.report, checked.seconds)));
         let mut evidence = self.evidence();
         let lost_tasks = evidence.findings.extract_if(.., |it| it.kind == FindingKind::LostTasks).next();
         let lost = LostWrites { lost_tasks, ..self.find_lost_writes() };
         self.check_logs(&lost, &mut evidence);
-        results.notes.extend(self.review.notes.iter().cloned().chain(evidence.notes));
+        results.add_notes(NoteKind::Review.notes(self.review.notes.clone()).chain(evidence.notes));
         (results.extras.tasks, results.extras.tables) = (self.review.tasks.clone(), self.review.tables.clone());
         results.add_client_stats(&self.clients, &measured);
         self.add_log_traffic(&mut results);
@@ -279,12 +283,15 @@ impl StoredRun {
             self.plan.checks.call_limits.iter().flat_map(|it| it.evaluate(&results.performance.diagnosis.requests)),
         );
         self.add_findings(&mut results, &lost, evidence.findings);
+        self.excuse_allowed_losses(&mut results, &lost);
         results.findings.extend(checked.iter().flat_map(|model| self.undecided_model(model)));
         if let Some(finding) = self.unexplained_stop(check) {
             findings::add_reason(&mut results, finding);
         }
         self.conclude(&mut results, evidence.checks);
         self.check_usual_errors(&mut results, &inputs);
+        self.check_recovered_errors(&mut results, &inputs);
+        self.check_totals(&mut results);
         // Lost writes of other objects than registers are anomalies too.
         let anomalies = check.anomalies.iter().map(|anomaly| anomaly.indices.clone());
         let of_object = || Some(check.anomalies.iter().find(|anomaly| anomaly.kind.is_loss())?.indices.clone());
@@ -305,13 +312,14 @@ impl StoredRun {
         let evidence = self.evidence();
         let has_failed = !evidence.findings.is_empty() || self.nodes_check().verdict == Verdict::Invalid;
         if self.record.complete || !self.plan.load.is_sent || has_failed {
-            results.notes.extend(evidence.notes);
+            results.add_notes(evidence.notes);
             results.extras.tables = self.review.tables.clone();
             results.trust.trusted = true;
             results.performance.nodes_over_time = report::growth::node_series(&self.footprints);
             self.add_findings(&mut results, &self.find_lost_writes(), evidence.findings);
         }
         self.conclude(&mut results, evidence.checks);
+        self.check_totals(&mut results);
         self.add_timeline(&mut results, &[], None);
         let traffic = self.add_diagrams(&mut results.findings);
         self.add_summaries(&mut results, None, traffic.as_ref());
@@ -334,16 +342,17 @@ impl StoredRun {
             let mut marks = steps.count_marked(self.operations(), sessions);
             self.visit_events(&|_| true, &mut |events| marks.add(events))?;
         }
-        steps.add_transactions(self.transactions(), &self.measure_transactions()?.metrics);
+        steps.add_transactions(self.transactions(), self.measure_transactions()?);
         steps.add_to(&mut results.breakdown);
         results.breakdown.servers = servers::results(&self.plan.system, self.timed_history(), self.span());
         if self.has_reasons(results.load.operations) {
             let mut reasons = ErrorReasons::default();
             self.visit_events(&|it| it.completion.outcome != history::Outcome::Ok, &mut |events| reasons.add(events))?;
             results.breakdown.error_messages = reasons.most_frequent();
-            results.notes.extend(results.breakdown.error_messages.iter().map(|report::ErrorCount { kind, count }| {
-                if *count == 1 { kind.clone() } else { format!("{count} times: {kind}") }
-            }));
+            let messages = results.breakdown.error_messages.iter().map(|report::ErrorCount { kind, count }| {
+                NoteKind::Figure.note(if *count == 1 { kind.clone() } else { format!("{count} times: {kind}") })
+            });
+            results.add_notes(Vec::from_iter(messages));
         }
         results.performance.fault_phases = fault_phases::measure(&self.faults, &measured.series);
         // Moves skip operations, so their rate says nothing about an overload.
@@ -385,7 +394,9 @@ impl StoredRun {
             result: self.unless_token_expired(self.unless_cut_short(evaluated.result)),
             ..evaluated
         };
-        let of_steps = steps.evaluate(inputs, self.error_bar(), self.timed_history()).into_iter().map(of_step);
+        let mut of_steps = steps.evaluate(inputs, self.error_bar(), self.timed_history());
+        self.count_waits(&mut of_steps, inputs);
+        let of_steps = of_steps.into_iter().map(of_step);
         self.plan.checks.objectives.iter().map(of_plan).chain(of_steps).collect()
     }
 
@@ -431,6 +442,7 @@ impl StoredRun {
         for done in self.admin.iter().filter(|done| !done.is_ok()) {
             findings::add_reason(results, Finding::new(FindingKind::AdminFailed).with("operation", done.describe()));
         }
+        results.scope.untested.accept(&self.plan.checks.accepted.untested);
         results.conclude();
     }
 
@@ -460,7 +472,7 @@ impl StoredRun {
             evidence.findings.extend(oracles.problems.iter().map(Finding::from_problem));
         }
         evidence.findings.extend(oracles.findings);
-        evidence.notes.extend(oracles.notes);
+        evidence.notes.extend(NoteKind::Exemption.notes(oracles.notes));
         evidence
     }
 
@@ -623,7 +635,13 @@ impl StoredRun {
     /// Evaluates an objective. A performance objective that is missed while a node's disk was full
     /// is `unknown`. A full disk does not excuse anomalies or lost writes.
     fn evaluate(&self, objective: &measure::Objective, inputs: &ObjectiveInputs) -> measure::ObjectiveResult {
-        let result = evidence::load::evaluate(objective, inputs, self.error_bar(), self.due_in(self.span()));
+        let result = if objective.limits_errors() && self.plan.system.info().members.is_some() {
+            let mut measured = Measurement { outcomes: Default::default(), ..inputs.measured.clone() };
+            self.due_in(self.span()).filter(self.is_for_member()).for_each(|it| measured.outcomes.count(&it));
+            objective.evaluate_within(&ObjectiveInputs { measured: &measured, ..inputs.clone() }, self.error_bar())
+        } else {
+            evidence::load::evaluate(objective, inputs, self.error_bar(), self.due_in(self.span()))
+        };
         let is_safety = matches!(objective, measure::Objective::Model(_) | measure::Objective::LostWrites(_));
         let disk_was_full = self.metrics.iter().flat_map(|metrics| &metrics.problems).any(|problem| problem.starved);
         let result = match objective {
@@ -709,7 +727,7 @@ fn drop_untested_faults(results: &mut RunResults, untested: &[u32]) {
     if results.verdict == Verdict::Valid && !untested.is_empty() {
         results.scope.faults.retain(|fault| !untested.contains(&fault.id));
         results.scope.dropped_faults.extend(untested);
-        results.notes.push(format!("optional faults that met no work: {}", untested.len()));
+        results.add_notes([NoteKind::Exemption.note(format!("optional faults that met no work: {}", untested.len()))]);
     }
 }
 

@@ -24,7 +24,7 @@ use base::{NodeId, Time};
 use history::event::Events;
 use history::{Columns, Operation, OperationSource, Phase};
 use measure::Span;
-use report::{Check, EvidenceLine, Finding, FindingKind};
+use report::{Check, EvidenceLine, Finding, FindingKind, Note};
 
 use self::credentials::FixedCredential;
 use crate::plan::RunPlan;
@@ -78,7 +78,7 @@ pub(crate) struct EvidenceSource<'a> {
 pub(crate) struct Evidence {
     pub checks: Vec<Check>,
     pub findings: Vec<Finding>,
-    pub notes: Vec<String>,
+    pub notes: Vec<Note>,
     /// The ids of the optional faults that no work has met.
     pub untested_faults: Vec<u32>,
 }

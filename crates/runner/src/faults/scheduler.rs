@@ -523,7 +523,7 @@ impl FaultScheduler {
     ) -> Result<(), RunError> {
         let reason = random_target_note(injection, expects_leader);
         if self.loosely_aimed.contains(&injection.id) {
-            journal.note(reason)?;
+            journal.note(report::NoteKind::Exemption.note(reason))?;
         } else {
             let name = format!("{} {}", injection.spec.kind_name(), injection.spec.target);
             journal.untested(report::Untested::new(report::UntestedKind::MissedTarget, name, reason))?;

@@ -48,7 +48,8 @@ impl Exchange {
 
     /// Whether it was answered, and passed the checks of its step.
     pub fn is_success(&self) -> bool {
-        self.is_answered() && self.answer.as_ref().is_some_and(|answer| answer.body.get("wrong").is_none())
+        let has_remark = |answer: &Answer| ["wrong", "redirect"].iter().any(|name| answer.body.get(name).is_some());
+        self.is_answered() && self.answer.as_ref().is_some_and(|answer| !has_remark(answer))
     }
 }
 

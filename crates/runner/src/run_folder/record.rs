@@ -56,12 +56,27 @@ pub struct RunRecord {
     /// The faults of the plan that could not be injected.
     #[serde(default)]
     pub left_out: Vec<SkippedFault>,
+    /// The names of everything in the plan that must have a result.
+    #[serde(default)]
+    pub planned_items: Vec<String>,
     /// Notes for the report, such as clean-ups and the choice of testbed.
-    pub notes: Vec<String>,
+    pub notes: Vec<report::Note>,
+    /// Set if the load had not recovered from its faults when it ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unrecovered: Option<UnrecoveredLoad>,
     /// How long the run took, in seconds.
     pub seconds: f64,
     /// Whether all phases ran, so that the run was neither killed nor interrupted.
     pub complete: bool,
+}
+
+/// The end of a load whose errors were not seen to be back within their limit.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct UnrecoveredLoad {
+    /// The operations from this time on decide, in nanoseconds of the run.
+    pub since_ns: u64,
+    /// Whether that time is `recovery.timeout` after the last heal. Otherwise the load could not go on for so long.
+    pub has_timed_out: bool,
 }
 
 /// Has a line with the id of each fault that was requested as optional, or was cut short by a pause.

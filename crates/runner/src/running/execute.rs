@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use check::Limit;
-use report::RunResults;
+use report::{NoteKind, RunResults};
 use sut::RunError;
 
 use crate::backend::build;
@@ -135,7 +135,7 @@ pub(crate) fn run_backend<'a>(
     }
     let mut journal = Journal::open(&plan, run_files::create_folder(runs, &plan)?, command, emit)?;
     if let Some(snapshot) = &own_snapshot {
-        journal.note(format!("the nodes start from the snapshot `{}`", short_path(snapshot)))?;
+        journal.note(NoteKind::Setup.note(format!("the nodes start from the snapshot `{}`", short_path(snapshot))))?;
     }
     for entry in super::known_gaps::of_plan(&plan) {
         journal.untested(entry)?;
@@ -152,7 +152,7 @@ pub(crate) fn run_backend<'a>(
     let outcome = match outcome {
         // Ctrl-C also reaches commands that the run has started, and they fail.
         Err(error) if stop.is_set() && !matches!(error, RunError::Interrupted { .. }) => {
-            journal.note(format!("after the interrupt: {error}"))?;
+            journal.note(NoteKind::Event.note(format!("after the interrupt: {error}")))?;
             Err(RunError::Interrupted { folder: journal.folder().path().display().to_string() })
         }
         outcome => outcome,

@@ -71,6 +71,19 @@ fn file_versions(plan: &RunPlan, snapshots: &Path) -> std::io::Result<FileVersio
     let mut texts = plan.settings.texts();
     let is_unused = |setting: &str| setting.starts_with("fixture.teardown") || setting.starts_with("system.actions");
     texts.retain(|(setting, _)| depends_on(setting) && !is_unused(setting));
+    versions_of_texts(&texts, snapshots)
+}
+
+/// A fingerprint of each program and file that a plan names, and that the project's scripts among them name in turn.
+/// `results` is a folder that has no inputs.
+///
+/// # Errors
+/// If the current folder is gone.
+pub fn named_file_versions(plan: &plan::EffectivePlan, results: &Path) -> std::io::Result<FileVersions> {
+    versions_of_texts(&plan.texts(), &std::path::absolute(results)?)
+}
+
+fn versions_of_texts(texts: &[(String, String)], snapshots: &Path) -> std::io::Result<FileVersions> {
     let of_plan = texts.iter().filter(|(setting, _)| setting.starts_with("system.path")).map(|(_, text)| text.into());
     let own_path = std::env::var_os("PATH").unwrap_or_default();
     let search = InputSearch {

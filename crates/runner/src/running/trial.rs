@@ -4,7 +4,7 @@
 
 use std::path::PathBuf;
 
-use report::Finding;
+use report::{Finding, Note, Untested, UntestedKind, UntestedList};
 use sut::{Launch, RunError};
 use workload::StepName;
 
@@ -36,6 +36,8 @@ pub struct Trial {
     pub problems: Vec<NodeProblem>,
     /// A mistake in the plan that the operations have shown.
     pub mistake: Option<Finding>,
+    /// The actions, hooks and services that have failed.
+    pub untested: UntestedList,
     /// The run folder, which has the logs.
     pub folder: PathBuf,
 }
@@ -61,6 +63,7 @@ pub fn execute(
     let is_attached = matches!(plan.system.info().launch, Launch::Attached(_));
     let reports_leader = plan.system.info().reports_leader;
     let steps = plan.load.generator.steps();
+    let accepted = plan.checks.accepted.untested.clone();
     let _names = plan.system.use_node_names();
     let (journal, result) = run_backend(&*request.take_backend(registry)?, request, emit)?;
     journal.folder().close();
@@ -83,11 +86,25 @@ pub fn execute(
     };
     let leaders = (reports_leader && script.is_none()).then(|| last_leaders(&journal.metrics));
     let folder = journal.folder().path().into();
-    let trial = Trial { exchanges, script, calls: tap.take_calls(), leaders, untried_steps, problems, mistake, folder };
+    let calls = tap.take_calls();
+    let mut untested = untested(&calls, journal.recorded_notes());
+    untested.accept(&accepted);
+    let trial = Trial { exchanges, script, calls, leaders, untried_steps, problems, mistake, untested, folder };
     if is_answered && trial.problems.is_empty() && trial.mistake.is_none() {
         journal.folder().remove_data();
     }
     Ok(trial)
+}
+
+fn untested(calls: &[CallTrial], notes: &[Note]) -> UntestedList {
+    let mut list = UntestedList::default();
+    for call in calls {
+        if let (TriedCall::Action(name), Some(error)) = (&call.call, &call.error) {
+            list.add(Untested::new(UntestedKind::FailedAction, name, format!("the action has failed: {error}")));
+        }
+    }
+    list.extend(notes.iter().filter_map(Note::untested));
+    list
 }
 
 fn last_leaders(metrics: &Metrics) -> Vec<String> {

@@ -332,15 +332,23 @@ impl Supervisor {
         self.program(self.find(service)?)
     }
 
-    /// Notes on the restart policies, and on services beside the nodes that have failed.
+    /// The services beside the nodes that have failed, each with its exit.
+    pub fn failed_helpers(&self, world: &World) -> Vec<(String, String)> {
+        let helpers = self.project.services.iter().enumerate().filter(|(_, it)| it.machine >= self.project.nodes);
+        let failure = |(index, service): (usize, &ServiceSpec)| {
+            let exit = world.exit(self.program(index)?).filter(|exit| *exit != Exit::Code(0))?;
+            Some((service.name.clone(), describe_exit(exit)))
+        };
+        helpers.filter_map(failure).collect()
+    }
+
+    /// Notes on the restart policies.
     pub fn notes(&self, world: &World) -> Vec<String> {
         let note = |(index, service): (usize, &ServiceSpec)| match (
             self.program(index).and_then(|it| world.exit(it)),
             &service.restart_policy,
         ) {
-            (Some(exit), _) if exit != Exit::Code(0) && service.machine >= self.project.nodes => {
-                Some(format!("the service `{}` ended with {}", service.name, describe_exit(exit)))
-            }
+            (Some(exit), _) if exit != Exit::Code(0) && service.machine >= self.project.nodes => None,
             (Some(_), Some(policy)) if self.has_lost_policy(service, policy) => Some(format!(
                 "`{}` has ended with exit code 0; `system.keep_restart_policy = true` would restart it",
                 service.name

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use report::NoteKind;
 use runner::folder::Folder;
 use runner::record::FaultRecord;
 use runner::{Journal, RunPlan};
@@ -43,10 +44,10 @@ pub(crate) fn record(
             && !plan.is_optional_fault(fault.id)
         {
             fault.proven = false;
-            journal.note(format!(
+            journal.note(NoteKind::Event.note(format!(
                 "fault #{} began {event}, but that call now fails, so the saved failure is not tested",
                 fault.id
-            ))?;
+            )))?;
         }
         lines += &serde_json::to_string(&fault).map_err(io::Error::from)?;
         lines.push('\n');

@@ -177,6 +177,13 @@ pub struct StepSchedule {
     keeps_rows: bool,
 }
 
+impl StepSchedule {
+    /// Whether an iteration can do without the step.
+    pub fn may_be_skipped(self) -> bool {
+        self.is_optional || self.is_once
+    }
+}
+
 /// Reads the steps of one scenario, and adds them to those of the script.
 pub(super) struct FlowReader<'a, 's> {
     pub scenario: &'a str,

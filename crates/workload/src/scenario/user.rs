@@ -102,7 +102,7 @@ struct Frame {
     children: std::ops::Range<usize>,
     /// The failures of the iteration when the block was entered.
     failures: u32,
-    /// The sum of the latencies in this pass; `None` before its first response.
+    /// The sum of the latencies and of the pauses of polls in this pass; `None` before its first response.
     time: Option<Duration>,
 }
 
@@ -199,6 +199,7 @@ impl User {
         if let Some(poll) = step.poll.as_ref().filter(|_| answer.completion.result == POLL_PENDING) {
             self.iteration.tries += 1;
             self.pause = poll.every;
+            self.stack.iter_mut().for_each(|frame| *frame.time.get_or_insert_default() += poll.every);
             self.iteration.draws += 1;
             return;
         }

@@ -144,6 +144,15 @@ pub(crate) fn limit_in(name: &str) -> Option<&str> {
     Some(rest.trim_start_matches(" of "))
 }
 
+/// Whether a user's `name` selects a step of a test. It may leave out the step's number, its user and its limit.
+pub fn names_step(name: &str, step: &str) -> bool {
+    let is_variant = |step: &str| {
+        let rest = step.strip_prefix(name);
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(AT_LIMIT) || rest == AS_SECOND_USER)
+    };
+    is_variant(step) || is_variant(without_number(step))
+}
+
 /// The name of a step as `untested` has it, which also holds for a new recording.
 pub(crate) fn without_number(name: &str) -> &str {
     name.split_once(' ').filter(|(number, _)| number.parse::<usize>().is_ok()).map_or(name, |(_, rest)| rest)

@@ -48,7 +48,7 @@ impl WriteOutcomes {
     }
 
     pub fn count_tried(&self) -> usize {
-        self.count() - self.0.values().filter(|it| **it == WriteOutcome::Skipped(Obstacle::NotTried)).count()
+        self.count() - self.untried().len()
     }
 
     /// For the API file.
@@ -58,6 +58,22 @@ impl WriteOutcomes {
             _ => None,
         };
         self.0.iter().filter_map(with_reason).collect()
+    }
+
+    /// The writes that were tried in vain, each with the reason.
+    pub fn unlearnt(&self) -> BTreeMap<String, String> {
+        let with_reason = |(title, outcome): (&String, &WriteOutcome)| match outcome {
+            WriteOutcome::Skipped(why) | WriteOutcome::Dropped(why) if why.is_gap() => {
+                Some((title.clone(), format!("it was not learnt: {why}")))
+            }
+            _ => None,
+        };
+        self.0.iter().filter_map(with_reason).collect()
+    }
+
+    pub fn untried(&self) -> Vec<String> {
+        let untried = self.0.iter().filter(|(_, outcome)| **outcome == WriteOutcome::Skipped(Obstacle::NotTried));
+        untried.map(|(title, _)| title.clone()).collect()
     }
 
     pub fn reach(&self) -> ApiReach {

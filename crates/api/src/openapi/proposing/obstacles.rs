@@ -23,6 +23,14 @@ pub(crate) enum Obstacle {
 
 pub(crate) const NO_CHANGE: &str = "it succeeds, but changes no read";
 
+impl Obstacle {
+    /// Whether it keeps a search from passing. The others skip a write on purpose, or leave it to a longer search.
+    pub fn is_gap(&self) -> bool {
+        use Obstacle::{NoOwnObject, NotTried, ReadByPost, Unremovable, Unsafe};
+        !matches!(self, Unsafe(_) | NoOwnObject | ReadByPost | Unremovable | NotTried)
+    }
+}
+
 impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

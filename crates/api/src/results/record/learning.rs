@@ -1,7 +1,8 @@
 //! How far a run has come in learning an API. A search reads that while the run goes on.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use report::{Untested, UntestedKind};
 use serde::{Deserialize, Serialize};
 
 use super::ApiFinding;
@@ -14,6 +15,12 @@ pub struct LearningRecord {
     pub writes_tried: usize,
     /// All writes of the OpenAPI file.
     pub writes: usize,
+    /// The writes that were not learnt and that no rule excuses, each with the reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) unlearnt: BTreeMap<String, String>,
+    /// The writes that have had no turn.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub untried: Vec<String>,
     /// Whether the API file has only a part of what can be learnt.
     pub is_unfinished: bool,
     /// The pairs that were tested.
@@ -33,6 +40,11 @@ pub struct LearningRecord {
 impl LearningRecord {
     /// Once its folder has this file, a run ends its learning after the current step.
     pub const END_FILE: &str = "end-learning";
+
+    /// An entry for each write that has had its turn, and could not be learnt.
+    pub fn untested(&self) -> impl Iterator<Item = Untested> {
+        self.unlearnt.iter().map(|(write, reason)| Untested::new(UntestedKind::UnjudgedWrite, write, reason))
+    }
 
     pub(super) fn is_empty(&self) -> bool {
         *self == LearningRecord::default()

@@ -19,6 +19,8 @@ use crate::stores::sql::{
 };
 use crate::stores::tables::{Row, TablePath, TableSchema};
 
+/// `dbHash` knows a time series only by the collection of its buckets.
+const BUCKETS_PREFIX: &str = "system.buckets.";
 const SERVER_DATABASES: [&str; 3] = [ADMIN, "config", "local"];
 /// Each look at the rows hashes them all.
 const MAX_MEGABYTES: usize = 64;
@@ -29,6 +31,8 @@ pub(super) struct MongodbJournal {
     client: MongodbClient,
     /// The id of each is its index.
     collections: Vec<Collection>,
+    /// By database and name. Their documents cannot be replaced, so no undo reaches them.
+    time_series: BTreeSet<(String, String)>,
     /// What the next `read` returns.
     batch: JournalBatch,
 }
@@ -45,7 +49,7 @@ struct Collection {
 
 impl MongodbJournal {
     pub fn new(client: MongodbClient) -> MongodbJournal {
-        MongodbJournal { client, collections: Vec::new(), batch: JournalBatch::default() }
+        MongodbJournal { client, collections: Vec::new(), time_series: BTreeSet::new(), batch: JournalBatch::default() }
     }
 
     /// Without the server's own.
@@ -61,8 +65,11 @@ impl MongodbJournal {
         for database in &self.databases().await? {
             let hashed = self.client.run(database, rawdoc! { "dbHash": 1, "maxTimeMS": LOCK_TIMEOUT_MS }).await?;
             for (name, digest) in hashed.get_document("collections")?.iter().flatten() {
-                if !name.as_str().starts_with("system.") {
-                    digests.insert((database.into(), name.as_str().into()), digest.as_str().unwrap_or_default().into());
+                let time_series = name.as_str().strip_prefix(BUCKETS_PREFIX);
+                self.time_series.extend(time_series.map(|name| (database.clone(), name.into())));
+                let name = time_series.unwrap_or(name.as_str());
+                if !name.starts_with("system.") {
+                    digests.insert((database.into(), name.into()), digest.as_str().unwrap_or_default().into());
                 }
             }
         }
@@ -107,7 +114,7 @@ impl MongodbJournal {
             key: vec![ID.into()],
             references: BTreeMap::new(),
             unique: indexes.iter().filter_map(only_field).collect(),
-            is_writable: true,
+            is_writable: !self.time_series.contains(&(database.into(), name.into())),
         };
         let (database, name) = (database.into(), name.into());
         self.collections.push(Collection {

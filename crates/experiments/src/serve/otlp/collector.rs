@@ -18,11 +18,25 @@ pub fn forward(settings: &OtlpSettings, input: impl BufRead, on_error: &mut dyn 
     let host = &settings.url[Position::BeforeHost..Position::AfterPort];
     for body in input.lines().map_while(Result::ok) {
         match post(settings, host, &body) {
-            Ok(response) if (200..300).contains(&response.status) => {}
+            Ok(response) if (200..300).contains(&response.status) => {
+                rejection(&response.body).into_iter().for_each(|why| on_error(format!("`{host}` {why}")));
+            }
             Ok(response) => on_error(format!("`{host}` responds with status {}", response.status)),
             Err(error) => on_error(format!("`{host}`: {}", base::io_error::explain(&error))),
         }
     }
+}
+
+/// A collector can accept a request, and say in its response that it has rejected points.
+fn rejection(body: &[u8]) -> Option<String> {
+    let response: serde_json::Value = serde_json::from_slice(body).ok()?;
+    let partial = &response["partialSuccess"];
+    // JSON has 64-bit numbers as texts, but may also have them as numbers.
+    let count = &partial["rejectedDataPoints"];
+    let count = count.as_u64().or_else(|| count.as_str()?.parse().ok()).filter(|count| *count > 0)?;
+    let message =
+        String::from_iter(partial["errorMessage"].as_str().unwrap_or_default().chars().map(base::escape::printable));
+    Some(format!("has rejected {count} points: {}", base::text::shortened(&message, 200)))
 }
 
 fn post(settings: &OtlpSettings, host: &str, body: &str) -> io::Result<Response> {
@@ -66,4 +80,20 @@ fn connect(settings: &OtlpSettings) -> io::Result<TcpStream> {
     stream.set_read_timeout(Some(TIMEOUT))?;
     stream.set_write_timeout(Some(TIMEOUT))?;
     Ok(stream)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rejected_points_are_reported_with_the_reason() {
+        let partial = |fields: &str| rejection(format!(r#"{{"partialSuccess": {{{fields}}}}}"#).as_bytes());
+        let expected = Some("has rejected 3 points: too old".to_string());
+        assert_eq!(partial(r#""rejectedDataPoints": "3", "errorMessage": "too old""#), expected);
+        assert_eq!(partial(r#""rejectedDataPoints": 3, "errorMessage": "too old""#), expected);
+        assert_eq!(partial(r#""rejectedDataPoints": "0", "errorMessage": "a warning""#), None);
+        assert_eq!(partial(""), None);
+        assert_eq!(rejection(b""), None);
+    }
 }

@@ -41,6 +41,10 @@ pub(super) fn add(step: &mut Step, chain: &Chain) {
         if json.get("data").is_some() && json.get("errors").is_none() {
             check.set("absent", "/errors");
         }
+        // Otherwise a step counts GraphQL's errors as its own.
+        if json.pointer("/errors/0/message").is_some() {
+            check.set("present", "/errors");
+        }
     }
     if !check.is_empty() {
         step.settings.set("check", check);

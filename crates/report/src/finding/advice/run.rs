@@ -297,7 +297,8 @@ pub(super) const ADVICE: &[Advice] = &[
     Advice {
         kinds: &[OnlyRedirects],
         causes: "The server redirects to HTTPS, to a login page, or to the same path with a slash at its end.",
-        next: "Send the requests to the address in the `Location` header, or log in first.",
+        next: "Send the requests to the address in the `Location` header, or log in first. If the redirect \
+               is the right answer, expect its status, with `check.status` or `--expect-status`.",
     },
     Advice {
         kinds: &[AdminFailed],

@@ -3,7 +3,7 @@
 
 use history::Phase;
 use measure::{ObjectiveResult, ObjectiveStatus};
-use report::{Check, Finding, FindingKind, Severity, Verdict};
+use report::{Check, Finding, FindingKind, NoteKind, Severity, Verdict};
 use sut::log_scan;
 
 use super::StoredRun;
@@ -27,7 +27,8 @@ impl StoredRun {
                 && self.faults.iter().all(|healed| healed.id != id)
                 && !self.dropped_faults.contains(&id)
             {
-                self.record.notes.push(format!("fault #{id} began at {at:.1} s and was still in force: {fault}"));
+                let text = format!("fault #{id} began at {at:.1} s and was still in force: {fault}");
+                self.record.notes.push(NoteKind::Event.note(text));
             }
         }
     }

@@ -81,12 +81,11 @@ fn slow_recovery(fault: &report::Fault) -> Option<Finding> {
     if fault.recovery.as_ref()?.state != RecoveryState::NotRecovered {
         return None;
     }
-    let mut finding = Finding::new(FindingKind::SlowRecovery)
+    let finding = Finding::new(FindingKind::SlowRecovery)
         .with("id", fault.id)
         .with("fault", &fault.kind)
         .with("nodes", fault.nodes.join(", "))
         .with_time(fault.start)
         .with_evidence([format!("watched from {:.1} s to the end of the load", fault.start)]);
-    finding.severity = Severity::Major;
     Some(finding)
 }

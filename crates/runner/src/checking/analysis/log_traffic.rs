@@ -3,7 +3,7 @@
 use check::LogRemarks;
 use measure::logs::LogMeasurement;
 use plan::Size;
-use report::RunResults;
+use report::{NoteKind, RunResults};
 
 use super::StoredRun;
 
@@ -15,7 +15,7 @@ impl StoredRun {
         let Ok(events) = self.events() else { return };
         let Ok(history) = history::object::from_events(events) else { return };
         let has_transactions = events.functions().any(|function| function == "txn");
-        results.notes.extend(LogRemarks::from_history(&history).sentences(has_transactions));
+        results.add_notes(NoteKind::Figure.notes(LogRemarks::from_history(&history).sentences(has_transactions)));
         // Moves skip operations, so their rates measure nothing.
         if !self.plan.schedule.moves.is_empty() || self.span().length().is_zero() {
             return;

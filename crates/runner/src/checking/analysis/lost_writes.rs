@@ -1,7 +1,7 @@
 //! Finds the acknowledged writes that the final reads of a run do not show.
 
 use check::{Loss, LostWrite};
-use report::{Check, Finding, FindingKind, Verdict, checks};
+use report::{Check, Finding, FindingKind, NoteKind, Verdict, checks};
 
 use super::StoredRun;
 use crate::checking::evidence::Evidence;
@@ -51,7 +51,7 @@ impl StoredRun {
         if !self.checker.is_of_logs() {
             return;
         }
-        evidence.notes.extend(self.events().ok().and_then(check::forgotten_commits));
+        evidence.notes.extend(NoteKind::Event.notes(self.events().ok().and_then(check::forgotten_commits)));
         if let Some(finding) = lost.finding() {
             // Those polls were answered, and the loss is why they have ended early.
             evidence.findings.retain(|it| it.kind != FindingKind::FinalReadsFailed);

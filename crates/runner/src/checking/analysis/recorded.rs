@@ -2,7 +2,9 @@
 //! measurement, so every analysis begins with them.
 
 use base::Time;
-use report::{Command, Fact, Fault, Leader, Reproduction, RunDescription, RunResults, RunScope, UntestedList};
+use report::{
+    Command, Fact, Fault, Leader, NoteKind, Reproduction, RunDescription, RunResults, RunScope, UntestedList,
+};
 
 use super::StoredRun;
 use crate::run_folder::folder::{rfc3339, shell_word, short_path};
@@ -15,7 +17,7 @@ impl StoredRun {
         results.seed = self.record.seed;
         results.info = self.description();
         results.scope = self.scope();
-        results.notes = self.recorded_notes();
+        results.add_notes(self.record.notes.iter().cloned().chain(NoteKind::Event.notes(self.events_in_words())));
         results.reproduction = self.reproduction(&results.info.folder);
         results.load.elections = self.elections();
         results.performance.leaders = self.leaders().map(leader).collect();
@@ -41,7 +43,6 @@ impl StoredRun {
     fn scope(&self) -> RunScope {
         let mut untested = UntestedList::default();
         untested.extend(report::skipped::untested(&self.record.left_out).chain(self.review.untested.clone()));
-        untested.accept(&self.plan.checks.accepted.untested);
         RunScope {
             faults: self.faults.iter().map(fault).collect(),
             left_out: self.record.left_out.clone(),
@@ -72,9 +73,8 @@ impl StoredRun {
         }
     }
 
-    fn recorded_notes(&self) -> Vec<String> {
-        let mut notes = self.record.notes.clone();
-        notes.extend(self.admin.iter().map(|done| format!("admin operation {}", done.describe())));
+    fn events_in_words(&self) -> Vec<String> {
+        let mut notes = Vec::from_iter(self.admin.iter().map(|done| format!("admin operation {}", done.describe())));
         let overlaps = self.leader_overlaps();
         notes.extend(overlaps.iter().max_by_key(|it| it.end_ns - it.start_ns).map(|longest| match overlaps.len() {
             1 => longest.describe(),

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::Duration;
 
 use history::event::{EventKind, Events};
 use history::{Operation, OperationSource, Phase};
@@ -12,6 +13,7 @@ use workload::StepName;
 use workload::scenario::{FIRST_MARK, LAST_MARK, Sessions, Transaction};
 
 use super::outside_work::EvaluatedObjective;
+use super::transactions::TransactionStats;
 use crate::checking::evidence::load;
 use crate::checking::operation_tally::step_label;
 
@@ -22,6 +24,8 @@ pub(crate) struct StepStats<'a> {
     scenarios: Vec<(&'a str, ScenarioMetrics)>,
     /// Each with its key, which follows those of the steps.
     transactions: Vec<(u32, &'a StepName, StepMetrics)>,
+    /// See [`TransactionStats::cut_off`].
+    cut_off: BTreeMap<u32, Vec<Duration>>,
 }
 
 impl<'a> StepStats<'a> {
@@ -31,13 +35,14 @@ impl<'a> StepStats<'a> {
         let ranges: Vec<Range<u32>> = scenarios.iter().map(|(_, range)| range.clone()).collect();
         let (steps, metrics) = measure::steps(history.all(), span, &ranges);
         let scenarios = scenarios.into_iter().map(|(name, _)| name).zip(metrics).collect();
-        StepStats { names, steps, scenarios, transactions: Vec::new() }
+        StepStats { names, steps, scenarios, transactions: Vec::new(), cut_off: BTreeMap::new() }
     }
 
     /// Adds the transactions, with the metrics of those that have had a pass.
-    pub(crate) fn add_transactions(&mut self, all: &'a [Transaction], metrics: &BTreeMap<u32, StepMetrics>) {
+    pub(super) fn add_transactions(&mut self, all: &'a [Transaction], stats: &TransactionStats) {
+        self.cut_off.clone_from(&stats.cut_off);
         for (key, transaction) in (self.names.len() as u32..).zip(all) {
-            self.transactions.push((key, &transaction.name, metrics.get(&key).cloned().unwrap_or_default()));
+            self.transactions.push((key, &transaction.name, stats.metrics.get(&key).cloned().unwrap_or_default()));
         }
     }
 
@@ -84,10 +89,14 @@ impl<'a> StepStats<'a> {
         let transactions = self.transactions.iter().map(|(key, name, metrics)| (*key, *name, Some(metrics)));
         let mut evaluated = Vec::new();
         for (key, name, metrics) in steps.chain(transactions).filter(|(_, name, _)| !name.objectives.is_empty()) {
-            let latency = metrics.map(|metrics| metrics.latency.clone()).unwrap_or_default();
-            let measured = Measurement { latency, ..inputs.measured.clone() };
-            let inputs = ObjectiveInputs { measured: &measured, ..inputs.clone() };
             for objective in name.objectives.iter().map(crate::plan::latency_objective) {
+                let mut latency = metrics.map(|metrics| metrics.latency.clone()).unwrap_or_default();
+                // A pass that was cut off has missed the limit if it had already taken longer.
+                let cut_off = self.cut_off.get(&key).into_iter().flatten();
+                let too_slow = cut_off.filter(|time| objective.latency_limit().is_some_and(|limit| **time > limit));
+                too_slow.for_each(|time| latency.record(time.as_nanos() as u64));
+                let measured = Measurement { latency, ..inputs.measured.clone() };
+                let inputs = ObjectiveInputs { measured: &measured, ..inputs.clone() };
                 let operations = history.all().filter(|it| it.phase == Phase::Load && it.request.key == key);
                 let result = load::evaluate(&objective, &inputs, error_bar, operations);
                 let result = ObjectiveResult { name: objective_name(&objective, name), ..result };

@@ -27,6 +27,8 @@ pub(super) struct TransactionStats {
     pub metrics: BTreeMap<u32, StepMetrics>,
     /// The passes that were not refused, or an even sample of them.
     pub passes: Vec<Operation>,
+    /// By key: how long each pass had taken that the end of the load has cut off.
+    pub cut_off: BTreeMap<u32, Vec<Duration>>,
     /// The sample has one of `2^halvings` passes.
     halvings: u32,
 }
@@ -44,6 +46,11 @@ impl StoredRun {
     /// The passes that are kept. There are none before [`measure_transactions`](Self::measure_transactions).
     pub(super) fn passes(&self) -> impl Iterator<Item = Operation> {
         self.transaction_stats.get().into_iter().flat_map(|stats| stats.passes.iter().copied())
+    }
+
+    /// How many of so many passes would be kept.
+    pub(super) fn sampled_passes(&self, count: u64) -> u64 {
+        count >> self.transaction_stats.get().map_or(0, |stats| stats.halvings)
     }
 
     pub(super) fn measure_transactions(&self) -> Result<&TransactionStats, RunError> {
@@ -88,6 +95,9 @@ struct PassReader<'a> {
 #[derive(Clone, Copy)]
 struct OpenPass {
     began: Time,
+    /// Its time so far, and since when that has been running. It does not run while the user pauses.
+    time: Duration,
+    running_since: Time,
     /// How a request was refused, if one was. The user may go on, and still meet an error.
     refusal: Option<Completion>,
 }
@@ -96,11 +106,15 @@ enum PassState {
     Open,
     /// With its time and its outcome.
     Ended(Duration, Completion),
-    /// It is not counted.
+    /// It counts only for the objectives that it has already missed.
     CutOff,
 }
 
 impl OpenPass {
+    fn count_time_until(&mut self, now: Time) {
+        self.time += now.since(std::mem::replace(&mut self.running_since, now));
+    }
+
     /// Its state if the user has left it, and no response has marked its end.
     fn without_end(self) -> PassState {
         self.refusal.map_or(PassState::CutOff, |refusal| PassState::Ended(Duration::ZERO, refusal))
@@ -122,11 +136,25 @@ impl<'a> PassReader<'a> {
     fn add(&mut self, events: &Events) {
         for event in events.iter() {
             let Some(process) = event.process() else { continue };
+            self.count_time(process, event);
             match event.kind() {
                 EventKind::Invoke => self.begin(process, event),
                 EventKind::Ok if event.value().get("wrong").is_none() => self.complete(process, event),
                 _ => self.fail(process, event),
             }
+        }
+    }
+
+    /// Requests count for the time of a pass, and so does the pause before each further try of a poll.
+    fn count_time(&mut self, process: u32, event: Event<'_>) {
+        let (Some(passes), Some(now)) = (self.open.get_mut(&process), event.time().map(Time)) else { return };
+        let number_of_try = event.value().get("try").and_then(|tries| tries.items().next()?.integer());
+        let ends_pause = event.kind() == EventKind::Invoke && number_of_try <= Some(1);
+        for pass in passes.values_mut() {
+            if ends_pause {
+                pass.running_since = now;
+            }
+            pass.count_time_until(now);
         }
     }
 
@@ -149,7 +177,8 @@ impl<'a> PassReader<'a> {
         );
         let Some(began) = event.time().map(Time).filter(|sent| self.span.contains(*sent)) else { return };
         for index in begun {
-            self.open.entry(process).or_default().insert(index, OpenPass { began, refusal: None });
+            let pass = OpenPass { began, time: Duration::ZERO, running_since: began, refusal: None };
+            self.open.entry(process).or_default().insert(index, pass);
         }
     }
 
@@ -157,7 +186,12 @@ impl<'a> PassReader<'a> {
         let Some(times) = event.value().get(TRANSACTION_TIMES) else { return };
         let transactions = self.transactions;
         self.close(process, |index, pass| {
-            let Some(nanos) = times.get(&transactions[index].name.step).and_then(|time| time.integer()) else {
+            let name = &transactions[index].name.step;
+            // A key that looks like a number is read as one.
+            let is_its_name =
+                |key: Value<'_>| key.word() == Some(name) || key.integer().is_some_and(|it| name.parse() == Ok(it));
+            let Some(nanos) = times.pairs().find(|(key, _)| is_its_name(*key)).and_then(|(_, time)| time.integer())
+            else {
                 return PassState::Open;
             };
             PassState::Ended(Duration::from_nanos(nanos as u64), pass.refusal.unwrap_or(Completion::ok(0)))
@@ -183,7 +217,9 @@ impl<'a> PassReader<'a> {
             match state(index, pass) {
                 PassState::Open => _ = self.open.entry(process).or_default().insert(index, pass),
                 PassState::Ended(time, end) => self.record(process, index, (pass.began, pass.began + time), end),
-                PassState::CutOff => {}
+                PassState::CutOff => {
+                    self.stats.cut_off.entry((self.first_key + index) as u32).or_default().push(pass.time)
+                }
             }
         }
     }

@@ -7,7 +7,7 @@ use base::NodeId;
 use history::{Outcome, Phase};
 use load::TargetPolicy;
 use report::checks::FINAL_READS;
-use report::{Finding, FindingKind};
+use report::{Finding, FindingKind, NoteKind};
 
 use super::{Evidence, EvidenceSource, unreadable_keys};
 use crate::checking::operation_tally::is_refusal;
@@ -32,7 +32,7 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
         let text =
             format!("{node} did not answer {} of {} final reads ({})", failure.reads, record.reads, failure.error);
         if let Some(excuse) = excuse(run, failure) {
-            evidence.notes.push(format!("{text}; other nodes did, and {excuse}"));
+            evidence.notes.push(NoteKind::Exemption.note(format!("{text}; other nodes did, and {excuse}")));
             continue;
         }
         let hint =

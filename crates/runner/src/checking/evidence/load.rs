@@ -8,7 +8,7 @@ use history::{ErrorKind, Incident, Operation, Outcome, Phase};
 use measure::{
     ErrorBar, Histogram, Latency, Measurement, Objective, ObjectiveInputs, ObjectiveResult, ObjectiveStatus,
 };
-use report::{Finding, FindingKind, checks};
+use report::{NoteKind, checks};
 use workload::Profile;
 
 use super::{Evidence, EvidenceSource};
@@ -25,16 +25,17 @@ const MIN_SHARE: f64 = 0.01;
 const MIN_WAITING: u64 = 5;
 
 pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
-    evidence.notes.extend(too_few_clients(run));
-    evidence.notes.extend(measured_inserts(run));
+    evidence.notes.extend(NoteKind::Figure.notes(too_few_clients(run)));
+    evidence.notes.extend(NoteKind::Figure.notes(measured_inserts(run)));
     let allows_errors = run.plan.checks.objectives.iter().any(Objective::limits_errors);
     if run.faults.is_empty() && run.plan.schedule.admin.is_empty() && !allows_errors {
         evidence.checks.extend(checks::streams_stay_open(run.clients, "`objectives.error_share`"));
     }
-    if let Some((count, first)) = run.clients.incident(Incident::UnfollowedRedirect)
-        && *count >= run.load().filter(|operation| operation.completion.is_answer()).count() as u64
-    {
-        evidence.report(checks::PAGES, vec![Finding::new(FindingKind::OnlyRedirects).with_detail(first)]);
+    if run.clients.incident(Incident::UnfollowedRedirect).is_some() {
+        let answers = run.load().filter(|operation| operation.completion.is_answer()).count() as u64;
+        if let Some(finding) = checks::unfollowed_redirects(run.clients, answers) {
+            evidence.report(checks::PAGES, vec![finding]);
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 //! was seen.
 
 use history::Outcome;
+use report::NoteKind;
 
 use super::{Evidence, EvidenceSource};
 use crate::run_folder::end_record::StepOutcome;
@@ -12,15 +13,25 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     }
     if !run.plan.checks_end() {
         let note = "`phases.final_reads` is off: no write was looked for, no probe sent, and no replica compared";
-        return evidence.notes.push(note.into());
+        return evidence.notes.push(NoteKind::Exemption.note(note));
     }
     if !run.plan.checks.recovery.required {
-        evidence.notes.push("`recovery.required` is off: the system need not work at the end".into());
+        evidence
+            .notes
+            .push(NoteKind::Exemption.note("`recovery.required` is off: the system need not work at the end"));
     }
-    evidence.notes.extend(unread_writes(run));
-    evidence.notes.extend(steps_with(run, StepOutcome::Refused, "were refused, as if their data had run out"));
+    evidence.notes.extend(NoteKind::Exemption.notes(unread_writes(run)));
+    evidence.notes.extend(NoteKind::Exemption.notes(steps_with(
+        run,
+        StepOutcome::Refused,
+        "were refused, as if their data had run out",
+    )));
     if run.end.is_some_and(|end| end.probes_succeeded()) {
-        evidence.notes.extend(steps_with(run, StepOutcome::NotSent, "were not reached, and so not tried again"));
+        evidence.notes.extend(NoteKind::Exemption.notes(steps_with(
+            run,
+            StepOutcome::NotSent,
+            "were not reached, and so not tried again",
+        )));
     }
 }
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use base::{NodeId, Time};
 use history::{Function, Outcome};
 use report::checks::RECOVERY;
-use report::{EvidenceLine, Finding, FindingKind};
+use report::{EvidenceLine, Finding, FindingKind, NoteKind};
 use sut::Launch;
 
 use super::credentials::EXPIRY_HINT;
@@ -29,7 +29,9 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
         for unready in &end.unready {
             let node = NodeId(unready.node);
             match readiness_excuse(run, end, node) {
-                Some(excuse) => evidence.notes.push(format!("{node} is not ready ({}), but {excuse}", unready.error)),
+                Some(excuse) => evidence
+                    .notes
+                    .push(NoteKind::Exemption.note(format!("{node} is not ready ({}), but {excuse}", unready.error))),
                 None => findings.push(unready_node(run, end, unready)),
             }
         }

@@ -5,7 +5,7 @@
 use base::Time;
 use history::{ErrorKind, Outcome, Phase};
 use report::checks::STEPS;
-use report::{Finding, FindingKind};
+use report::{Finding, FindingKind, NoteKind};
 use workload::scenario::POLL_PENDING;
 
 use super::credentials::EXPIRY_HINT;
@@ -78,9 +78,8 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
         findings.push(finding.with("step", step_label(name)));
     }
     if !skipped.is_empty() {
-        evidence
-            .notes
-            .push(format!("conditional steps that were never sent, and so not checked: {}", skipped.join(", ")));
+        let text = format!("conditional steps that were never sent, and so not checked: {}", skipped.join(", "));
+        evidence.notes.push(NoteKind::Exemption.note(text));
     }
     evidence.report(STEPS, findings);
 }

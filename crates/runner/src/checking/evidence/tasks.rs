@@ -4,7 +4,7 @@ use base::Time;
 use base::units::show_duration;
 use check::tasks::{Task, TaskStatus};
 use report::checks::TASKS;
-use report::{BlamedRequest, Finding, FindingKind};
+use report::{BlamedRequest, Finding, FindingKind, NoteKind};
 
 use super::{Evidence, EvidenceSource};
 use crate::checking::operation_tally::FaultPeriod;
@@ -22,7 +22,7 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
             "no accepted task was ever listed; check that a worker runs, and that `client.read` lists its results";
         return evidence.report(TASKS, vec![Finding::new(FindingKind::TasksUndecided).with_detail(hint)]);
     }
-    evidence.notes.push(summary(&tasks, settings));
+    evidence.notes.push(NoteKind::Figure.note(summary(&tasks, settings)));
     evidence.report(TASKS, findings(&tasks, settings));
 }
 

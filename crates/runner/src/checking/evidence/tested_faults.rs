@@ -6,7 +6,7 @@ use std::time::Duration;
 use base::Time;
 use history::{Function, Outcome, Phase};
 use report::checks::TESTED_FAULTS;
-use report::{Finding, FindingKind};
+use report::{Finding, FindingKind, NoteKind};
 
 use super::{Evidence, EvidenceSource, unused_services};
 use crate::run_folder::move_record::{MoveRecord, MoveStop};
@@ -37,7 +37,7 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     }
     let moves: Vec<MoveRecord> = run.folder.read_lines(MoveRecord::FILE);
     findings.extend(moves.last().and_then(|last| unfinished_move(run, last)));
-    evidence.notes.extend(expired_waits(&moves));
+    evidence.notes.extend(NoteKind::Event.notes(expired_waits(&moves)));
     if !findings.is_empty() {
         evidence.report(TESTED_FAULTS, findings);
     }

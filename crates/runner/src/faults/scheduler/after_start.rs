@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base::{NodeId, Time};
+use report::NoteKind;
 use sut::RunError;
 
 use crate::backend::journal::Journal;
@@ -68,8 +69,8 @@ impl NodeHook {
             self.running.take().into_iter().for_each(|id| host.kill_command(id));
             self.deadline = None;
             let last = log_tail(&output, 0, 3).join("; ");
-            journal
-                .note(format!("`system.after_start` did not succeed on {node} within `system.start_limit`: {last}"))?;
+            let text = format!("`system.after_start` did not succeed on {node} within `system.start_limit`: {last}");
+            journal.note(NoteKind::FailedHook.note(text).about("system.after_start"))?;
         } else if self.running.is_none() && now >= self.next_attempt {
             let command = HostCommand::new(in_shell(command(host, node).unwrap_or_default()), output.clone())?;
             self.running = Some(host.start_command(&command).map_err(RunError::Unavailable)?);

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use base::{NodeId, Time};
 use fault::{EventKind, FaultSpec, FaultTarget, FlowFault};
+use report::NoteKind;
 use sut::RunError;
 
 use super::FaultScheduler;
@@ -161,7 +162,8 @@ impl NodeScraper {
         if self.written_bytes >= MAX_FILE_BYTES {
             self.next_round = Time::MAX;
             let limit = MAX_FILE_BYTES >> 20;
-            journal.note(format!("the nodes' metrics end after {limit} MiB; raise `metrics.interval`"))?;
+            let text = format!("the nodes' metrics end after {limit} MiB; raise `metrics.interval`");
+            journal.note(NoteKind::MissingDiagnostics.note(text))?;
         }
         Ok(())
     }

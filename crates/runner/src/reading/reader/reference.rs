@@ -106,7 +106,7 @@ pub(super) const FIXTURE: Section = Section {
             "teardown",
             "a command, or a list of them",
             "none",
-            "run before the nodes stop, however the run ends; a failure is a note",
+            "run before the nodes stop, however the run ends; a failure keeps the run from passing",
         ),
         field(
             "service",

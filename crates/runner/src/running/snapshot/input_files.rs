@@ -14,7 +14,7 @@ const MAX_READ_BYTES: u64 = 1 << 20;
 const SKIPPED_FOLDERS: [&str; 4] = ["__pycache__", "node_modules", "runs", "target"];
 
 /// A fingerprint of each file.
-pub(super) type FileVersions = BTreeMap<PathBuf, u64>;
+pub type FileVersions = BTreeMap<PathBuf, u64>;
 
 /// Where the words of commands are looked up. All paths are canonical.
 pub(super) struct InputSearch {

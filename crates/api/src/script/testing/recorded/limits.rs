@@ -79,8 +79,10 @@ async fn lower_number(
         let end = match limit.judge(&visits) {
             InStep::Refused(step) => return Ok(NumberOutcome::Race(reached(Some(step)))),
             InStep::Otherwise(step, difference) => {
-                description += &format!("; in step, one user's step {} {difference}", step + 1);
-                TestEnd::Passed
+                let observed = format!("in step, one user's step {} {difference}", step + 1);
+                description += &format!("; {observed}");
+                let reason = format!("{observed}, and only you can tell whether that is right, as on a waiting list");
+                TestEnd::Blocked { step: test.operations.last().cloned().unwrap_or_default(), reason }
             }
             InStep::BothServed => {
                 let suspect =

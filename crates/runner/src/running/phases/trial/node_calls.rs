@@ -31,7 +31,7 @@ pub(in super::super) fn try_all(system: &System, tap: &Tap, stages: &mut dyn Sta
         // The leader may refuse what a follower accepts, or the reverse.
         let nodes = NodeId::all(system.info().first_members());
         let mut last = None;
-        for node in nodes.filter(|node| administration.actions_of(*node).contains(&name)).take(2) {
+        for node in nodes.filter(|node| administration.actions_of(*node).contains(&name)) {
             last = stages.run_action(&name, node)?.map(|result| (node, result));
             if stages.is_stopped() || !matches!(last, Some((_, Err(_)))) {
                 break;
