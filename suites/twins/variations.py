@@ -17,6 +17,11 @@ def has_load(system: System, command: str) -> bool:
     return not system.recorded_write and not system.has_openapi and command not in ("try", "pytest")
 
 
+def has_enough_users_anyway(system: System, command: str) -> bool:
+    """The overloaded system is only slow, so with more users it keeps up."""
+    return has_load(system, command) and system.name != "overloaded"
+
+
 def has_timed_fault(system: System, command: str) -> bool:
     return bool(system.fault) and has_load(system, command)
 
@@ -38,17 +43,19 @@ def testbeds(_: System, command: str) -> list[str]:
 
 def options(system: System, command: str) -> list[str]:
     """Those that narrow or extend a test. `commands.OPTIONS` has their arguments."""
+    # A closed loop waits for the system, so it cannot overload it.
+    loops = [] if system.name == "overloaded" else ["closed-loop"]
     if command == "explore":
         return ["none", "two-jobs", *(["aimed"] if system.recorded_write else [])]
     if command == "run":
-        return ["none", "strict", "twice", "stop-early", "no-online-check", "closed-loop", "warm-up"]
-    return ["none", "closed-loop"] if command == "load" and system.name != "stall" else []
+        return ["none", "strict", "twice", "stop-early", "no-online-check", *loops, "warm-up"]
+    return ["none", *loops] if command == "load" and system.name != "stall" else []
 
 
 VARIATIONS = [
     Variation("testbed", testbeds),
     Variation("seconds", only_if(has_load, "5", "9")),
-    Variation("users", only_if(has_load, "default", "100")),
+    Variation("users", only_if(has_enough_users_anyway, "default", "100")),
     Variation("position", only_if(is_visit, "middle", "first", "last")),
     Variation("name", only_if(is_visit, "checkout", "01", "Größe: 1")),
     Variation("fault", only_if(has_timed_fault, "middle", "early", "late")),

@@ -346,10 +346,11 @@ impl RunPlan {
             && !self.system.driver_properties().runs_jobs
     }
 
-    /// The share of operations that may fail: that of the plan's objective, or else the default.
-    pub(crate) fn error_share_limit(&self) -> f64 {
+    /// The share of operations that may still fail when the system has recovered.
+    pub fn recovered_error_share(&self) -> f64 {
         let share = |it: &Objective| if let Objective::ErrorShare(share) = it { Some(*share) } else { None };
-        self.checks.objectives.iter().find_map(share).unwrap_or(measure::DEFAULT_ERROR_SHARE)
+        let of_objective = self.checks.objectives.iter().find_map(share);
+        self.checks.recovery.error_share.or(of_objective).unwrap_or(measure::DEFAULT_ERROR_SHARE)
     }
 
     /// The longest round trip between the clients' region and a node.

@@ -19,6 +19,8 @@ pub(crate) struct PlanLoad {
     pub has_preload: bool,
     /// Whether the load is the same all the time, so that a run may have more of it, or less.
     pub is_steady: bool,
+    /// The share of operations that may still fail when the system has recovered.
+    pub recovered_error_share: f64,
     /// The setting that lowers the load, and its values from the highest load to the lowest.
     pub rate_setting: &'static str,
     pub lower_rates: Vec<String>,
@@ -35,6 +37,7 @@ impl PlanLoad {
             has_tests: plan.settings.has("tests"),
             has_preload: plan.settings.has("workload.preload"),
             is_steady: plan.has_steady_load(),
+            recovered_error_share: plan.recovered_error_share(),
             rate_setting,
             lower_rates,
             needs_convergence: needs_convergence(root),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use api::{ApiSettings, SavedRecording, SecretVariable};
 use plan::toml_text::{list, multiline_string, string};
-use plan::{Diagnostics, Document, EffectivePlan, FromValue};
+use plan::{Diagnostics, Document, EffectivePlan, FromValue, Share};
 use run::{PlanSource, REGISTRY, RunPlan};
 use virtual_backend::versions::{self, RunVersions};
 
@@ -19,6 +19,7 @@ use crate::thread_order::DrawnOrder;
 /// start of a fault, so a long drawn one would miss it: `running::recovery_objective` counts from the heal instead.
 const KEPT_OBJECTIVES: [&str; 4] = ["model", "other_models", "lost_writes", "error_share"];
 const ERROR_SHARE: &str = "objectives.error_share";
+const RECOVERED_ERROR_SHARE: &str = "recovery.error_share";
 
 /// A plan that is a regression test.
 pub(crate) struct SavedPlan {
@@ -64,9 +65,14 @@ impl BasePlan {
 
     /// Whether a case changes more than the length and the rate of the plan's load.
     fn is_disturbed(&self, case: &Case) -> bool {
+        !case.faults.is_empty() || self.has_lasting_disturbance(case)
+    }
+
+    /// Whether it changes something that does not end with its faults.
+    fn has_lasting_disturbance(&self, case: &Case) -> bool {
         let has_schedule = case.thread_order.is_some() || case.test_hold.is_some();
         let has_settings = case.drawn_settings().any(|(key, _)| key != self.load.rate_setting);
-        !case.faults.is_empty() || has_schedule || has_settings
+        has_schedule || has_settings
     }
 
     fn set_faults(&self, case: &Case, document: &mut Document) -> Result<(), Diagnostics> {
@@ -97,6 +103,12 @@ impl BasePlan {
             } else if self.load.has_clients && !self.api.is_tested && self.is_disturbed(case) {
                 // Drawn faults, latencies, timeouts and holds make the operations of a sound system fail.
                 document.set(ERROR_SHARE, "100%")?;
+                // But the errors of faults must end.
+                if self.load.is_steady && !self.has_lasting_disturbance(case) {
+                    document.set(RECOVERED_ERROR_SHARE, &Share(self.load.recovered_error_share).literal())?;
+                } else {
+                    document.remove(RECOVERED_ERROR_SHARE);
+                }
             }
             self.source.common.iter().try_for_each(|(key, value)| document.set(key, value))?;
             document.set("faults.recover", &format!("{}ms", self.times.recover_ms))?;
@@ -177,6 +189,8 @@ fn as_setting(key: &str, value: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::case::DrawnFault;
+    use crate::kinds::KILL;
     use crate::testing::cluster;
 
     #[test]
@@ -186,5 +200,15 @@ mod tests {
         assert!(plan.render(&case).unwrap().contains("30%"));
         case.settings.insert("client.timeout".into(), "20ms".into());
         assert!(plan.render(&case).unwrap().contains("100%"));
+    }
+
+    #[test]
+    fn errors_must_end_after_faults_unless_a_drawn_setting_may_cause_them() {
+        let plan = cluster("objectives.error_share = '30%'");
+        let mut case = Case { faults: vec![DrawnFault::new(&KILL, 1000, 500)], ..Case::default() };
+        let limit = |case: &Case| plan.read_case(case, &|_| ()).unwrap().recovered_error_share();
+        assert_eq!(limit(&case), 0.3);
+        case.settings.insert("client.timeout".into(), "20ms".into());
+        assert_eq!(limit(&case), 1.0);
     }
 }

@@ -76,7 +76,7 @@ impl RecoveryWatch {
         Some(RecoveryWatch {
             can_go_on: plan.has_steady_load(),
             may_have_standbys: plan.system.info().serving_nodes() > 1 && plan.load.generator.sessions().is_none(),
-            ..RecoveryWatch::new(plan.error_share_limit(), recovery.timeout, plan.phases.load)
+            ..RecoveryWatch::new(plan.recovered_error_share(), recovery.timeout, plan.phases.load)
         })
     }
 

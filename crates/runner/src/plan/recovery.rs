@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use plan::Table;
 use plan::reference::{Section, field};
+use plan::{Share, Table};
 
 /// How the end of a run is tested.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub struct RecoverySettings {
     /// Whether the system must accept a write and answer a read at the end.
     pub required: bool,
@@ -14,6 +14,8 @@ pub struct RecoverySettings {
     pub timeout: Duration,
     /// Whether each node must answer the final reads, or one is enough.
     pub every_node: bool,
+    /// The share of errors at which a load counts as recovered, if that is not the limit of the whole load.
+    pub error_share: Option<f64>,
 }
 
 impl RecoverySettings {
@@ -24,6 +26,7 @@ impl RecoverySettings {
             required: table.get_or_declared(SECTION.fields, "required"),
             timeout: table.get("timeout").unwrap_or(timeout),
             every_node: table.choice("nodes", &[("all", true), ("any", false)]).unwrap_or(true),
+            error_share: table.get::<Share>("error_share").map(|share| share.0),
         }
     }
 }
@@ -52,6 +55,12 @@ pub(crate) const SECTION: Section = Section {
             "`all` or `any`",
             "`\"all\"`",
             "whether every node must get ready and answer the final reads, or one is enough",
+        ),
+        field(
+            "error_share",
+            "share",
+            "`objectives.error_share`, or 1 %",
+            "the share of errors at which a load counts as recovered; set it if the objective allows for an outage",
         ),
     ],
 };

@@ -82,7 +82,7 @@ impl StoredRun {
             "from {:.1} s on, when the system should have recovered; if it only needs longer, raise `recovery.timeout`",
             since.seconds()
         );
-        let Some(mut missed) = outcomes.missed_limit(self.plan.error_share_limit(), reason, inputs) else { return };
+        let Some(mut missed) = outcomes.missed_limit(self.plan.recovered_error_share(), reason, inputs) else { return };
         missed.result.name = RECOVERED_ERRORS.into();
         let are_rejections = self.are_all_rejections(since);
         if are_rejections && self.have_steps_run_out(since) {
@@ -108,11 +108,12 @@ impl StoredRun {
         results.conclude();
     }
 
-    /// Whether every step that has failed since then got a status of 4xx, other than 429.
+    /// Whether every step that has failed since then got a status of 4xx, other than 429, once the system answered.
     fn are_all_rejections(&self, since: Time) -> bool {
         let is_late_error = |it: &Operation| it.due >= since && !it.completion.is_answer();
+        let has_status = |it: Operation| it.completion.error == ErrorKind::Other;
         let mut errors = self.due_in(self.span()).filter(is_late_error);
-        let mut are_rejections = !self.steps.is_empty() && errors.all(|it| it.completion.error == ErrorKind::Other);
+        let mut are_rejections = !self.steps.is_empty() && errors.any(has_status) && errors.all(has_status);
         let _ = self.visit_events(&is_late_error, &mut |events| {
             let late = events.iter().filter(|event| event.time() >= Some(since.nanos()));
             are_rejections &= late.filter_map(|event| ErrorResponse::from_event(&event)).all(|it| it.status < 500);
