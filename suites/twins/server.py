@@ -44,9 +44,11 @@ def work() -> Response:
         "rare-errors-after-restart": is_restart and number % 5 == 0,
         "dead-after-restart": is_restart,
     }
+    stall = 0.7 * LOAD_SECONDS - elapsed if elapsed > 0.1 * LOAD_SECONDS else 0
     delays = {
         "overloaded": 0.8,
-        "stall": 0.7 * LOAD_SECONDS - elapsed if elapsed > 0.1 * LOAD_SECONDS else 0,
+        "stall": stall,
+        "stall-of-all-users": stall,
         "late-slowdown": 1.5 if elapsed > LOAD_SECONDS - 3 else 0,
     }
     responses: dict[str, Response] = {

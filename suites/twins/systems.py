@@ -54,6 +54,14 @@ SYSTEMS = [
     # Too few users explain the requests that were never sent as well.
     System("overloaded", WITH_FAULTS, exit_code=2, settings={"load.rate": '"80/s"'}),
     System("stall", ("run", "check", "suite", "compare", "load"), objective=("p75", "500ms")),
+    # Most visitors wait for a free user, and that time is booked on their first step.
+    System(
+        "stall-of-all-users",
+        ("run", "check", "suite"),
+        exit_code=2,
+        objective=("p75", "500ms"),
+        settings={"load.rate": '"40/s"', "client.timeout": '"10s"'},
+    ),
     System(
         "late-slowdown",
         ("run", "check", "suite", "compare"),
