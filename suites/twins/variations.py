@@ -43,8 +43,8 @@ def testbeds(_: System, command: str) -> list[str]:
 
 def options(system: System, command: str) -> list[str]:
     """Those that narrow or extend a test. `commands.OPTIONS` has their arguments."""
-    # A closed loop waits for the system, so it cannot overload it.
-    loops = [] if system.name == "overloaded" else ["closed-loop"]
+    # A closed loop waits for the system, so it cannot overload it, and has no visitors who wait for a user.
+    loops = [] if system.name in ("overloaded", "stall-of-all-users") else ["closed-loop"]
     if command == "explore":
         return ["none", "two-jobs", *(["aimed"] if system.recorded_write else [])]
     if command == "run":
