@@ -13,6 +13,7 @@ use crate::backend::machine;
 use crate::backend::online::Violation;
 use crate::backend::recovery_watch::RecoveryWatch;
 use crate::plan::RunPlan;
+use crate::plan::items::planned_items;
 use crate::run_folder::end_record::{self, EndRecord};
 use crate::run_folder::event::{Event, Tick};
 use crate::run_folder::fault_facts::FaultFacts;
@@ -78,7 +79,7 @@ impl<'a> Journal<'a> {
             started_unix: unix.as_secs(),
             closed_loop: matches!(plan.load.profile, workload::Profile::Closed { .. }),
             load_length_ns: plan.phases.load.as_nanos() as u64,
-            planned_items: crate::checking::analysis::totals::planned_items(plan),
+            planned_items: planned_items(plan),
             ..RunRecord::default()
         };
         folder.write_json("run.json", &record)?;

@@ -57,7 +57,7 @@ mod statuses;
 mod steps;
 mod summary;
 mod timeline;
-pub(crate) mod totals;
+mod totals;
 mod transactions;
 mod waits;
 

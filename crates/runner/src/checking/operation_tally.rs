@@ -113,8 +113,3 @@ pub(crate) fn is_pending_poll(completion: &Completion) -> bool {
 pub(crate) fn is_refusal(error: ErrorKind) -> bool {
     matches!(error, ErrorKind::NoLeader | ErrorKind::Unavailable | ErrorKind::Other)
 }
-
-/// What findings and objectives call a step: `buy: pay`.
-pub(crate) fn step_label(name: &workload::StepName) -> String {
-    format!("{}: {}", name.scenario, name.step)
-}

@@ -9,7 +9,7 @@ use measure::{ProcessorSample, Span};
 use super::StoredRun;
 use super::outside_work::EvaluatedObjective;
 use super::service_names::ServiceNames;
-use crate::checking::operation_tally::step_label;
+use crate::plan::step_names::step_label;
 use crate::run_folder::calls::{self, Call, CallRecord};
 
 /// The load before the first fault is diagnosed if it is at least this long.

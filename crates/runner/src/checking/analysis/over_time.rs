@@ -10,7 +10,7 @@ use report::{LoadOverTime, Micros, ObjectiveOverTime, ObjectiveUnit, StepOverTim
 
 use super::StoredRun;
 use super::outside_work::EvaluatedObjective;
-use crate::checking::operation_tally::step_label;
+use crate::plan::step_names::{scenarios, step_label};
 
 const MAX_WINDOWS: f64 = 60.0;
 const MAX_STEPS: usize = 200;
@@ -86,7 +86,7 @@ impl StoredRun {
     /// A user counts from when its first step is due until its last answer.
     fn users(&self, windows: Windows) -> Vec<f64> {
         let Some(sessions) = self.plan.load.generator.sessions() else { return Vec::new() };
-        let scenarios = Vec::from_iter(super::steps::scenarios(&self.steps).into_iter().map(|(_, keys)| keys));
+        let scenarios = Vec::from_iter(scenarios(&self.steps).into_iter().map(|(_, keys)| keys));
         let longest_pause = sessions.longest_pauses().as_secs_f64();
         let timeout = self.plan.load.client.timeout;
         let mut seconds = vec![0.0; windows.count];

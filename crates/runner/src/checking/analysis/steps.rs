@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use history::event::{EventKind, Events};
 use history::{Operation, OperationSource, Phase};
-use measure::{ErrorBar, Measurement, Objective, ObjectiveInputs, ObjectiveResult, ScenarioMetrics, Span, StepMetrics};
+use measure::{ErrorBar, Measurement, ObjectiveInputs, ObjectiveResult, ScenarioMetrics, Span, StepMetrics};
 use report::{LoadBreakdown, Scenario, Step};
 use workload::StepName;
 use workload::scenario::{FIRST_MARK, LAST_MARK, Sessions, Transaction};
@@ -15,7 +15,7 @@ use workload::scenario::{FIRST_MARK, LAST_MARK, Sessions, Transaction};
 use super::outside_work::EvaluatedObjective;
 use super::transactions::TransactionStats;
 use crate::checking::evidence::load;
-use crate::checking::operation_tally::step_label;
+use crate::plan::step_names::{objective_name, scenarios, step_label};
 
 /// The statistics of a plan's steps. Audit steps do not count as load.
 pub(crate) struct StepStats<'a> {
@@ -137,21 +137,4 @@ impl MarkCounter<'_, '_> {
             }
         }
     }
-}
-
-/// What results call an objective of one step.
-pub(super) fn objective_name(objective: &Objective, step: &StepName) -> String {
-    format!("{} of `{}`", objective.name(), step_label(step))
-}
-
-/// The range of keys of each scenario.
-pub(super) fn scenarios(names: &[StepName]) -> Vec<(&str, Range<u32>)> {
-    let mut scenarios: Vec<(&str, Range<u32>)> = Vec::new();
-    for (key, name) in (0..).zip(names).filter(|(_, name)| !name.scenario.is_empty()) {
-        match scenarios.last_mut().filter(|(last, _)| *last == name.scenario) {
-            Some((_, range)) => range.end = key + 1,
-            None => scenarios.push((&name.scenario, key..key + 1)),
-        }
-    }
-    scenarios
 }

@@ -1,67 +1,15 @@
 //! The rule that the totals add up: everything that a plan asks for ends with a result, or is listed as not tested.
 //!
-//! [`planned_items`] takes the items from the plan before the run. The analysis strikes out those that have a result, so
-//! an item that some part has silently skipped remains.
+//! The run has recorded the [items of its plan](crate::plan::items) before it began. The analysis strikes out those that
+//! have a result, so an item that some part has silently skipped remains.
 
 use std::collections::BTreeSet;
 
-use measure::Objective;
-use report::{RunResults, checks};
-use workload::Profile;
-use workload::scenario::Sessions;
+use report::RunResults;
 
-use super::{StoredRun, steps};
-use crate::plan::RunPlan;
-use crate::plan::test_commands::TestSource;
+use super::StoredRun;
+use crate::plan::items::{LOAD, admin_name, fault_name};
 use crate::run_folder::test_runs::TestRecord;
-
-const LOAD: &str = "the requests that were due";
-
-/// The names of everything that must have a result.
-pub(crate) fn planned_items(plan: &RunPlan) -> Vec<String> {
-    let mut items = Vec::from_iter(has_countable_load(plan).then(|| LOAD.to_string()));
-    let faults = plan.schedule.faults.iter().filter(|fault| !plan.is_optional_fault(fault.id));
-    items.extend(faults.map(|fault| fault_name(fault.id)));
-    items.extend((1..=plan.schedule.admin.len()).map(admin_name));
-    // Every plan has a model, even without a load.
-    let objectives = plan.checks.objectives.iter().filter(|it| plan.load.is_sent || !matches!(it, Objective::Model(_)));
-    items.extend(objectives.map(Objective::name));
-    let transactions = plan.load.generator.sessions().map_or(&[][..], Sessions::transactions);
-    for name in plan.load.generator.steps().iter().chain(transactions.iter().map(|it| &it.name)) {
-        items.extend(name.objectives.iter().map(|it| steps::objective_name(&crate::plan::latency_objective(it), name)));
-    }
-    let commands = plan.tests().iter().filter(|test| !matches!(test.source, TestSource::Templates { .. }));
-    items.extend(commands.map(|test| test.name.clone()));
-    let oracles = &plan.checks.oracles;
-    let own_checks = [
-        (checks::TESTS, !plan.tests().is_empty()),
-        (checks::LOG_PATTERNS, !oracles.log_patterns.is_empty()),
-        (checks::DATA, oracles.command.is_some()),
-    ];
-    items.extend(own_checks.into_iter().filter(|(_, is_planned)| *is_planned).map(|(name, _)| name.into()));
-    items
-}
-
-/// Whether a schedule says how many operations or iterations are due, and each of them sends a request.
-fn has_countable_load(plan: &RunPlan) -> bool {
-    let driver = plan.system.driver_properties();
-    let is_scheduled = plan.load.is_sent && matches!(plan.load.profile, Profile::Open(_));
-    let chooses_operations = driver.has_script || driver.runs_jobs || !plan.schedule.moves.is_empty();
-    let always_sends = |sessions: &Sessions| {
-        let is_certain = |key: u32| !sessions.schedule(key as usize).may_be_skipped();
-        let names = plan.load.generator.steps();
-        sessions.loads().is_empty() && steps::scenarios(&names).into_iter().all(|(_, mut keys)| keys.any(is_certain))
-    };
-    is_scheduled && !chooses_operations && plan.load.generator.sessions().is_none_or(always_sends)
-}
-
-fn fault_name(id: u32) -> String {
-    format!("fault #{id}")
-}
-
-fn admin_name(number: usize) -> String {
-    format!("admin operation {number}")
-}
 
 impl StoredRun {
     /// Lists the items without a result. A run that does not pass anyway may have ended before their turn.

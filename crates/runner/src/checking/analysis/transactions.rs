@@ -15,7 +15,7 @@ use workload::StepName;
 use workload::scenario::{BEGINS_TRANSACTIONS, TRANSACTION_TIMES, Transaction};
 
 use super::StoredRun;
-use crate::checking::operation_tally::step_label;
+use crate::plan::step_names::step_label;
 
 /// Beyond so many passes, only a sample of them is kept.
 const MAX_KEPT_PASSES: usize = 200_000;

@@ -12,8 +12,9 @@ use base::Time;
 use history::{Operation, Phase};
 use measure::{Histogram, Measurement, ObjectiveInputs, ObjectiveStatus};
 
+use super::StoredRun;
 use super::outside_work::EvaluatedObjective;
-use super::{StoredRun, steps};
+use crate::plan::step_names::scenarios;
 
 /// A shorter delay is the load generator's own.
 const MIN_WAIT: Duration = Duration::from_millis(5);
@@ -34,7 +35,7 @@ impl StoredRun {
         if met.peek().is_none() {
             return;
         }
-        let scenarios = Vec::from_iter(steps::scenarios(&self.steps).into_iter().map(|(_, keys)| keys));
+        let scenarios = Vec::from_iter(scenarios(&self.steps).into_iter().map(|(_, keys)| keys));
         let load = self.timed_history().all().filter(|operation| operation.phase == Phase::Load);
         let inherited = InheritedWaits::from_operations(load, &scenarios);
         if inherited.waits.is_empty() && inherited.never_begun.is_empty() {

@@ -10,7 +10,8 @@ use workload::scenario::POLL_PENDING;
 
 use super::credentials::EXPIRY_HINT;
 use super::{Evidence, EvidenceSource};
-use crate::checking::operation_tally::{OperationKind, is_success, step_label};
+use crate::checking::operation_tally::{OperationKind, is_success};
+use crate::plan::step_names::step_label;
 
 /// Fewer failures after a fault may be its aftermath, such as a broken connection in a pool.
 const MIN_FAILURES_AFTER_FAULT: usize = 3;

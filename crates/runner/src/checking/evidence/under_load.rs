@@ -17,8 +17,9 @@ use workload::{LoadShape, Profile, Shape};
 use self::samples::{RequestGroup, Sampler};
 use self::service::{Baseline, Shortfall};
 use super::EvidenceSource;
-use crate::checking::operation_tally::{FaultPeriod, OperationKind, step_label};
+use crate::checking::operation_tally::{FaultPeriod, OperationKind};
 use crate::plan::RunPlan;
+use crate::plan::step_names::step_label;
 
 mod samples;
 mod service;

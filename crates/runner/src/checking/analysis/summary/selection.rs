@@ -11,8 +11,7 @@ use report::{AnomalyType, BlamedRequest, Finding, FindingCategory, FindingKind, 
 
 use super::requests::{NamedRequest, RequestNamer};
 use super::{LabelledCall, StoredRun};
-use crate::checking::analysis::steps::objective_name;
-use crate::checking::operation_tally::step_label;
+use crate::plan::step_names::{objective_name, step_label};
 use crate::run_folder::calls::CLIENTS;
 
 /// Their counterexamples have only reads.
