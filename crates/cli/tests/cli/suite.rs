@@ -98,19 +98,18 @@ fn a_killed_suite_takes_its_cases_along_and_resumes() {
 fn a_resumed_suite_repeats_a_case_whose_program_has_changed() {
     let bench = Bench::new();
     bench.write("job.sh", "echo 1\n");
-    let client = "client = { kind = 'job', command = 'sh job.sh' }";
-    bench.write("job.toml", &format!("workload.kind = 'job'\nphases.load = '100ms'\n{client}"));
-    let suite = |limit: &str| {
-        format!("[[case]]\nid = 'job'\nplan = 'job.toml'\n[[case]]\nid = 'sim'\nsim = 'raft-kv'\nargs = [{limit}]")
-    };
-    bench.write("suite.toml", &suite("'--for', '987s'"));
+    let plan = "workload.kind = 'job'\nphases.load = '100ms'\nclient = { kind = 'job', command = 'sh job.sh' }\n\
+                system = { kind = 'command', start = 'sleep 1000', ready = 'true', settle = '0s' }";
+    bench.write("job.toml", plan);
+    let cases = "[defaults]\nplan = 'job.toml'\n[[case]]\nid = 'first'\n[[case]]\nid = 'second'\n";
+    bench.write("suite.toml", &format!("{cases}set.client.command = 'sleep 987'"));
     let mut parent = bench.command(&["suite", "suite.toml", "-j1"]).stdout(Stdio::null()).spawn().unwrap();
-    wait_until("the second case runs", || statuses(&bench) == "job passed, sim running");
+    wait_until("the second case runs", || statuses(&bench) == "first passed, second running");
     parent.kill().and_then(|()| parent.wait()).unwrap();
 
     bench.write("job.sh", "echo 22\n");
-    bench.write("suite.toml", &suite("'--times', '1'"));
-    bench.assize(&["suite", "suite.toml", "--resume"]).expect(0).says(&["resuming, 2 left of 2 cases", "2 passed"]);
+    bench.write("suite.toml", cases);
+    bench.assize(&["suite", "suite.toml", "--resume"]).expect(0).says(&["(1/2) first", "2 passed"]);
 }
 
 #[test]

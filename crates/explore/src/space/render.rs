@@ -205,7 +205,9 @@ mod tests {
     #[test]
     fn errors_must_end_after_faults_unless_a_drawn_setting_may_cause_them() {
         let plan = cluster("objectives.error_share = '30%'");
-        let mut case = Case { faults: vec![DrawnFault::new(&KILL, 1000, 500)], ..Case::default() };
+        let mut kill = DrawnFault::new(&KILL, 1000, 500);
+        kill.options.insert("target".into(), string("n1"));
+        let mut case = Case { faults: vec![kill], ..Case::default() };
         let limit = |case: &Case| plan.read_case(case, &|_| ()).unwrap().recovered_error_share();
         assert_eq!(limit(&case), 0.3);
         case.settings.insert("client.timeout".into(), "20ms".into());
