@@ -721,11 +721,11 @@ fn check_functions(root: &Table<'_>, system: &mut System, workload: &Workload, g
 
 /// Reports the settings that need operations, in a plan that has only test commands.
 fn check_without_load(root: &Table<'_>, system: &System) {
-    let help = "add `load.rate = \"20/s\"`, or take the client out";
+    let help = "add `load.rate = \"20/s\"`";
     if root.section("client").keys().into_iter().any(|key| root.section("client").has_tables(key))
         && system.driver_properties().is_user_defined
     {
-        root.error("client", "the plan has no `[load]`, so the client sends nothing", help);
+        root.warning("client", "the plan has no `[load]`, so the client sends nothing", help);
     }
 }
 
