@@ -106,8 +106,8 @@ fn recurring_reasons(runs: &[SearchRun]) -> Vec<Untested> {
 
 fn untried_writes(learning: &LearningRecord) -> impl Iterator<Item = Untested> {
     let reason = "learning has ended before its turn; start a new search with a longer `--for`";
-    let untried = learning.untried.iter().filter(|_| learning.is_unfinished);
-    untried.map(move |write| Untested::new(UntestedKind::OutOfTime, write, reason))
+    let untried = if learning.is_unfinished { learning.untried.as_slice() } else { &[] };
+    untried.iter().map(move |write| Untested::new(UntestedKind::OutOfTime, write, reason))
 }
 
 /// The actions of the system that have worked in no run, if the failure model has actions.

@@ -243,7 +243,9 @@ impl<'a> Journal<'a> {
 
     /// Records the length of a load phase that has ended by a count, or has gone on until the system recovered.
     pub fn load_lasted(&mut self, length: std::time::Duration) -> Result<(), RunError> {
-        if let Some(watch) = self.recovery.take().filter(|_| self.record.stopped_ns.is_none()) {
+        if let Some(watch) = self.recovery.take()
+            && self.record.stopped_ns.is_none()
+        {
             self.record.unrecovered = watch.unrecovered();
             if !watch.overtime().is_zero() {
                 self.record.load_length_ns = self.record.load_length_ns.min(length.as_nanos() as u64);
@@ -421,7 +423,9 @@ impl<'a> Journal<'a> {
     /// Records the end of a fault.
     pub(crate) fn fault_ended(&mut self, fault: &FaultRecord) -> Result<(), RunError> {
         self.in_force.retain(|(id, _)| *id != fault.id);
-        if let Some(watch) = self.recovery.as_mut().filter(|_| self.in_force.is_empty()) {
+        if self.in_force.is_empty()
+            && let Some(watch) = &mut self.recovery
+        {
             watch.healed(Time(fault.end_ns));
         }
         self.faults.push(fault)?;

@@ -71,7 +71,10 @@ impl StoredRun {
 
     /// Keeps a run from passing whose load has ended before its errors were back within their limit.
     pub(super) fn check_recovered_errors(&self, results: &mut RunResults, inputs: &ObjectiveInputs<'_>) {
-        let Some(load) = self.record.unrecovered.filter(|_| !has_other_reason(results)) else { return };
+        let Some(load) = self.record.unrecovered else { return };
+        if has_other_reason(results) {
+            return;
+        }
         // A node may stop when its files are damaged.
         if results.findings.iter().any(|finding| finding.kind == FindingKind::DamageDetected) {
             return;
