@@ -109,8 +109,12 @@ const IDLE_PEER: &str = "endpoints = ['peer:6379']\nservices = ['peer']\n[tests.
 
 /// What these services print, which must be the same in virtual time and under Docker.
 fn logs_on_both_testbeds(bench: &Bench, services: &[&str]) -> String {
+    logs_of_runs_that_end_with(0, bench, services)
+}
+
+fn logs_of_runs_that_end_with(exit_code: i32, bench: &Bench, services: &[&str]) -> String {
     let logs = |testbed: &str| {
-        bench.assize(&with_settings(&["run", "plan.toml"], &[testbed])).expect(0);
+        bench.assize(&with_settings(&["run", "plan.toml"], &[testbed])).expect(exit_code);
         let all = services.iter().map(|name| read(bench, &format!("runs/latest/nodes/{name}/log")));
         // A terminal ends its lines with CRLF.
         all.collect::<String>().replace('\r', "")
@@ -215,7 +219,9 @@ fn optional_dependencies_may_fail_as_under_docker() {
     let _exclusive = exclusive();
     let Some((bench, _image)) = project("optional_dependencies", OPTIONAL, IDLE_PEER) else { return };
     if has_todays_compose("optional_dependencies") {
-        assert_eq!(logs_on_both_testbeds(&bench, &["failing"]), "start\n".repeat(3));
+        // The peer starts and passes its test, but a service that ends with an error fails the run.
+        assert_eq!(logs_of_runs_that_end_with(1, &bench, &["failing"]), "start\n".repeat(3));
+        assert_eq!(bench.results()["reasons"], serde_json::json!(["the service `failing` ended with exit code 3"]));
     }
 }
 
