@@ -24,7 +24,11 @@ fn unpacked_archives() -> Vec<Bench> {
 #[test]
 fn a_stored_run_is_listed_checked_and_reported() {
     for bench in unpacked_archives() {
-        bench.assize(&["runs"]).expect(0).says(&["stale read, key", "explore/", "a read returned older data"]);
+        // The first release stored no headline for the failure of a search.
+        let summary = std::fs::read_to_string(bench.path("runs/explore/latest/summary.json")).expect("a summary");
+        let failure = &serde_json::from_str::<Value>(&summary).expect("JSON")["failures"][0];
+        let headline = if failure["headline"].is_null() { "the history breaks" } else { "a read returned older data" };
+        bench.assize(&["runs"]).expect(0).says(&["stale read, key", "explore/", headline]);
         bench.assize(&["check", "runs/latest"]).expect(1).says(&["linearizable invalid", "stale read, key"]);
 
         let stored = bench.results();
