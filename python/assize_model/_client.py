@@ -19,6 +19,14 @@ _TRANSIENT_STATUSES = (408, 429)
 _MAX_QUOTED_CHARACTERS = 120
 
 
+class FailedRequest:
+    """A response that has made `Client.request` raise `error`."""
+
+    def __init__(self, error: Exception, status: int, response: str) -> None:
+        self.error = error
+        self.reply_fields = {"status": status, "response": response}
+
+
 class UnexpectedResponse(Exception):
     """The script does not say what a response means."""
 
@@ -37,6 +45,7 @@ class Client:
         self.headers: dict[str, str] = {}
         """Sent with every HTTP request."""
         self._connection: HTTPConnection | None = None
+        self._failed_request: FailedRequest | None = None
         self._key = ""
         self._is_key_used = False
 
@@ -94,9 +103,13 @@ class Client:
             return text if text and is_text else _parse(text)
         quote = " ".join(text.split())[:_MAX_QUOTED_CHARACTERS]
         reason = f"{method} was answered with status {response.status}: {quote}"
+        error: Exception
         if response.status >= 500 or response.status in _TRANSIENT_STATUSES:
-            raise Unknown(reason)
-        raise UnexpectedResponse(f"{reason}; if that is a refusal, pass `refused={response.status}`")
+            error = Unknown(reason)
+        else:
+            error = UnexpectedResponse(f"{reason}; if that is a refusal, pass `refused={response.status}`")
+        self._failed_request = FailedRequest(error, response.status, quote)
+        raise error
 
     def _connect(self) -> HTTPConnection:
         # Scripts with an SDK do without this slow import.

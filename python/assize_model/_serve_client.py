@@ -34,6 +34,8 @@ def serve_client(path: str, replies: TextIO) -> None:
         reply = session.complete(Operation("write", request["key"], request))
         if reply["outcome"] == "ok":
             reply.update(reply.pop("value"))
+        reply.update(_ScriptClient.error_fields)
+        _ScriptClient.error_fields = {}
         replies.write(json.dumps(reply) + "\n")
         replies.flush()
 
@@ -46,6 +48,8 @@ class _ScriptClient(assize_client.Client):
     keyless: ClassVar[set[str]] = set()
     # What the check must learn. It waits for an `ok`, since a history keeps only a text of other outcomes.
     news: ClassVar[dict[str, Any]] = {}
+    # The status and the start of the response that has failed the current operation.
+    error_fields: ClassVar[dict[str, Any]] = {}
 
     def __init__(self, settings: Settings) -> None:
         super().__init__(settings)
@@ -88,6 +92,9 @@ class _ScriptClient(assize_client.Client):
             self.note_use_of_key(name)
             raise Fail("precondition-failed") from None
         except Exception as error:
+            failed = self.client._failed_request
+            if failed and failed.error is error:
+                _ScriptClient.error_fields = failed.reply_fields
             if self.is_mistake(error):
                 raise self.malformed(error) from None
             raise

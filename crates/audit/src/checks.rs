@@ -149,8 +149,7 @@ impl Check {
     /// Converts the check's result into its final outcome, with secrets redacted.
     pub(crate) fn conclude(&self, plan: &AuditPlan<'_>, result: CheckResult) -> Outcome {
         let mut outcome = result.unwrap_or_else(Outcome::not_run);
-        let clean =
-            |text: &mut String| *text = redact(text).replace('\n', " ").chars().map(base::escape::printable).collect();
+        let clean = |text: &mut String| *text = base::escape::printable_line(&redact(text));
         outcome.check = self.name.into();
         outcome.required = (self.demand)(plan) == Demand::Required || self.is_named(plan);
         outcome.table.iter_mut().flatten().chain([&mut outcome.summary]).for_each(clean);

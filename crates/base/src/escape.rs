@@ -23,11 +23,17 @@ pub fn printable(c: char) -> char {
     if c.is_control() || reorders || matches!(c, '\u{fffe}' | '\u{ffff}') { '\u{fffd}' } else { c }
 }
 
+/// Foreign text as one line that is safe for a terminal or a comment. Within a line, each character keeps its column.
+pub fn printable_line(text: &str) -> String {
+    let line = Vec::from_iter(text.lines()).join(" ");
+    line.chars().map(|c| if c == '\t' { ' ' } else { printable(c) }).collect()
+}
+
 /// An argument as one word of a command that can be pasted into a shell.
 pub fn shell_word(text: &str) -> String {
-    // `shlex` also quotes `key=value`, which is special only before a command's name.
+    // `shlex` also quotes `key=value`, which is special only before a command's name. Zsh expands `=name`.
     let is_plain = |c: char| c.is_alphanumeric() || "_-./:,=@%+".contains(c);
-    if !text.is_empty() && text.chars().all(is_plain) {
+    if !text.is_empty() && !text.starts_with('=') && text.chars().all(is_plain) {
         return text.into();
     }
     shlex::Quoter::new().allow_nul(true).quote(text).expect("only a zero byte is an error").into()
@@ -45,5 +51,31 @@ fn push_xml(out: &mut String, c: char) {
         '\n' => out.push_str("&#10;"),
         '\r' => out.push_str("&#13;"),
         _ => out.push(c),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn foreign_text_cannot_control_a_terminal_or_reverse_a_line() {
+        for (text, expected) in [
+            ("größe 5", "größe 5"),
+            ("one\r\ntwo\tthree\n", "one two three"),
+            ("\x1b[2Jgone\x07", "\u{fffd}[2Jgone\u{fffd}"),
+            ("passed\rfailed", "passed\u{fffd}failed"),
+            ("a\u{202e}b\u{2066}c", "a\u{fffd}b\u{fffd}c"),
+        ] {
+            assert_eq!(printable_line(text), expected);
+        }
+    }
+
+    #[test]
+    fn a_word_passes_a_shell_unchanged() {
+        for word in ["plain", "", "two words", "two\nlines", "it's", "$HOME `id` \\ \"", "=ls", "*"] {
+            assert_eq!(shlex::split(&shell_word(word)), Some(vec![word.to_string()]));
+        }
+        assert_eq!(["key=value", "=ls"].map(shell_word), ["key=value", "'=ls'"]);
     }
 }

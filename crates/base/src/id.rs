@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use crate::Problem;
 use crate::naming;
 
 /// One server of the system under test. Counts from 0, and is displayed as `n1`, `n2`, ... or by
@@ -37,17 +38,17 @@ impl fmt::Display for NodeId {
 }
 
 impl FromStr for NodeId {
-    type Err = String;
+    type Err = Problem;
 
     /// Parses `n3` (or `3`), counting from 1, or a custom name.
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, Problem> {
         if let Some(found) = naming::find(text) {
             return found;
         }
         let digits = text.strip_prefix('n').unwrap_or(text);
         match digits.parse::<u16>() {
             Ok(number) if number >= 1 => Ok(NodeId(number - 1)),
-            _ => Err(format!("`{text}` is not a node; nodes are `n1`, `n2`, ...")),
+            _ => Err(Problem::new(format!("`{text}` is not a node"), "nodes are `n1`, `n2`, ...")),
         }
     }
 }

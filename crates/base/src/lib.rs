@@ -11,6 +11,8 @@
 //! - [`Field`]: the documentation of a setting, for the reference pages.
 //! - [`named_enum!`]: an enum whose variants have names in plans and reports.
 //! - [`Fingerprint`]: a 64-bit hash that is the same on every machine and in every run.
+//! - [`Problem`]: an expected error with a hint.
+//! - [`names`]: what the name of a field suggests, such as an id.
 //! - [`io_error`]: I/O errors with a path and a hint.
 //! - [`logging`]: the virtual time of log lines.
 //! - [`ByzantineMode`], [`ByzantineModes`]: the ways in which a Byzantine node misbehaves.
@@ -32,8 +34,10 @@ mod id;
 pub mod io_error;
 pub mod logging;
 mod named_enum;
+pub mod names;
 mod naming;
 mod node_set;
+mod problem;
 pub mod release;
 mod rng;
 mod stable_map;
@@ -49,6 +53,7 @@ pub use fingerprint::Fingerprint;
 pub use id::{NodeId, ProcessId};
 pub use naming::NodeNames;
 pub use node_set::NodeSet;
+pub use problem::Problem;
 pub use rng::{Rng, Seed, mix};
 pub use stable_map::StableMap;
 pub use time::Time;

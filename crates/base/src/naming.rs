@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 
 use crate::NodeId;
+use crate::Problem;
 
 thread_local! {
     static NAMES: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
@@ -41,11 +42,11 @@ pub(crate) fn with_name<T>(index: usize, show: impl FnOnce(Option<&str>) -> T) -
 }
 
 /// Looks up a node by its custom name; `None` if no custom names are set.
-pub(crate) fn find(name: &str) -> Option<Result<NodeId, String>> {
+pub(crate) fn find(name: &str) -> Option<Result<NodeId, Problem>> {
     NAMES.with_borrow(|names| {
         let index = names.iter().position(|custom| custom == name);
         let all = || names.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
-        let unknown = || format!("`{name}` is not a node; nodes are {}", all());
+        let unknown = || Problem::new(format!("`{name}` is not a node"), format!("nodes are {}", all()));
         (!names.is_empty()).then(|| index.map(|index| NodeId(index as u16)).ok_or_else(unknown))
     })
 }
@@ -59,7 +60,7 @@ mod tests {
         let read = |text: &str| text.parse::<NodeId>();
         let names = NodeNames::set(&["n0".into(), "n1".into()]);
         assert_eq!((NodeId(1).to_string(), read("n1")), ("n1".into(), Ok(NodeId(1))));
-        assert_eq!(read("n2").unwrap_err(), "`n2` is not a node; nodes are `n0`, `n1`");
+        assert_eq!(read("n2").unwrap_err().to_string(), "`n2` is not a node; nodes are `n0`, `n1`");
         drop(names);
         assert_eq!((NodeId(1).to_string(), read("n1")), ("n2".into(), Ok(NodeId(0))));
     }

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use crate::Problem;
+
 /// Reads `250ms`, `1.5s`, `20us`, `100ns`, `2m`, `1h`, or `0`.
-pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    let invalid = || format!("`{text}` is not a duration; write it like `250ms`, `1.5s` or `2m`");
+pub fn parse_duration(text: &str) -> Result<Duration, Problem> {
+    let invalid = || Problem::new(format!("`{text}` is not a duration"), "write it like `250ms`, `1.5s` or `2m`");
     let (number, unit) = split_number(text).ok_or_else(invalid)?;
     let seconds = match unit {
         "ns" => 1e-9,
@@ -20,8 +22,8 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
 }
 
 /// Reads `2000/s`, `1.5k/s`, `60/m`; the result is per second.
-pub fn parse_rate(text: &str) -> Result<f64, String> {
-    let invalid = || format!("`{text}` is not a rate; write it like `2000/s` or `60/m`");
+pub fn parse_rate(text: &str) -> Result<f64, Problem> {
+    let invalid = || Problem::new(format!("`{text}` is not a rate"), "write it like `2000/s` or `60/m`");
     let (amount, per) = text.split_once('/').ok_or_else(invalid)?;
     let (number, unit) = split_number(amount.trim()).ok_or_else(invalid)?;
     let factor = match unit {
@@ -45,13 +47,13 @@ fn seconds_per(unit: &str) -> Option<f64> {
 }
 
 /// Reads a whole number of things: `64`.
-pub fn parse_count(text: &str) -> Result<usize, String> {
-    text.parse().map_err(|_| format!("`{text}` is not a count"))
+pub fn parse_count(text: &str) -> Result<usize, Problem> {
+    text.parse().map_err(|_| format!("`{text}` is not a count").into())
 }
 
 /// Reads `256B`, `4KiB`, `64MB`, or a bare number of bytes.
-pub fn parse_size(text: &str) -> Result<u64, String> {
-    let invalid = || format!("`{text}` is not a size; write it like `256B` or `4KiB`");
+pub fn parse_size(text: &str) -> Result<u64, Problem> {
+    let invalid = || Problem::new(format!("`{text}` is not a size"), "write it like `256B` or `4KiB`");
     let (number, unit) = split_number(text).ok_or_else(invalid)?;
     let factor: u64 = match unit {
         "" | "B" => 1,
@@ -67,8 +69,8 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
 }
 
 /// Reads `5MB/min`, `1GB/h`, `100kB/s`, or `0`; the result is bytes per second.
-pub fn parse_growth(text: &str) -> Result<f64, String> {
-    let invalid = || format!("`{text}` is not a growth rate; write it like `5MB/min` or `1GB/h`");
+pub fn parse_growth(text: &str) -> Result<f64, Problem> {
+    let invalid = || Problem::new(format!("`{text}` is not a growth rate"), "write it like `5MB/min` or `1GB/h`");
     let (size, per) = match text.split_once('/') {
         Some(parts) => parts,
         None if text.trim() == "0" => return Ok(0.0),
@@ -79,15 +81,15 @@ pub fn parse_growth(text: &str) -> Result<f64, String> {
 }
 
 /// Reads `5%` or `0.05` as a share of 1.
-pub fn parse_share(text: &str) -> Result<f64, String> {
-    let invalid = || format!("`{text}` is not a share; write it like `5%` or `0.05`");
+pub fn parse_share(text: &str) -> Result<f64, Problem> {
+    let invalid = || Problem::new(format!("`{text}` is not a share"), "write it like `5%` or `0.05`");
     let (number, unit) = split_number(text).ok_or_else(invalid)?;
     let share = match unit {
         "" => number,
         "%" => number / 100.0,
         _ => return Err(invalid()),
     };
-    if (0.0..=1.0).contains(&share) { Ok(share) } else { Err(format!("`{text}` is not between 0 % and 100 %")) }
+    if (0.0..=1.0).contains(&share) { Ok(share) } else { Err(format!("`{text}` is not between 0 % and 100 %").into()) }
 }
 
 /// Three significant digits and the unit that fits: `1.20 s`, `250 ms`, `85.3 us`.

@@ -28,6 +28,3 @@ pub use check::{CheckScope, check, misses_eventual_rules};
 pub use named_history::{NamedHistory, NamedOperation};
 pub use protocol::{FaultInterval, ModelError, ModelProgram, describe};
 pub use verdict::CustomVerdict;
-
-#[cfg(test)]
-mod tests;

@@ -90,6 +90,8 @@
 //! - [`custom`]: a user's own model, in another program. [`tasks`]: background tasks.
 //! - [`register`], [`search`], [`report`]: the parts that the checkers are made of.
 
+// The registries and their entries are `const`. A `static` is always compiled, with all the code that it names, so the
+// program of the unit tests would have every checker.
 #![forbid(unsafe_code)]
 
 pub mod certificate;

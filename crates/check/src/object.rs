@@ -78,7 +78,7 @@ pub struct Object {
 }
 
 /// Every object that assize checks.
-pub static OBJECTS: &[&Object] = &[
+pub const OBJECTS: &[&Object] = &[
     &queue::FIFO_QUEUE,
     &delivery::AT_LEAST_ONCE_QUEUE,
     &delivery::TOTAL_QUEUE,

@@ -14,9 +14,6 @@ use base::Time;
 use history::event::{EventPair, Events, Value};
 use history::{Outcome, Phase};
 
-#[cfg(test)]
-mod tests;
-
 /// A task that was submitted, with any outcome.
 pub struct Task {
     /// `None` if the history has only one key.

@@ -109,7 +109,7 @@ const INITIAL_SETTING: (&str, &str) =
 pub const JEPSEN: &str = "jepsen";
 
 /// Every workload of imported histories.
-pub static WORKLOADS: &[&Workload] = &[
+pub const WORKLOADS: &[&Workload] = &[
     &register::REGISTER,
     &register::CAS_REGISTER,
     &object::MULTI_REGISTER,

@@ -10,9 +10,9 @@ use base::io_error::at;
 use clap::Args;
 use load::agents::{AgentLoad, Job, MemoryFile};
 use remote_backend::kubernetes;
+use terminal::exit::{CliResult, Exit};
 
 use crate::arguments::Command;
-use crate::exit::{CliResult, Exit};
 use crate::load::LoadOptions;
 
 /// Options of `agent`.

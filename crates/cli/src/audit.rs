@@ -7,10 +7,10 @@ use audit::{AuditPlan, AuditRequest, CHECKS};
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use run::{Event, PlanSource};
+use terminal::exit::{CliResult, Exit, exit_of, stop_on_signals};
+use terminal::view::{LiveView, PlainView, View};
 
 use crate::arguments::{Setting, setting};
-use crate::exit::{CliResult, Exit, exit_of, stop_on_signals};
-use crate::view::{LiveView, PlainView, View};
 
 /// Options of `audit`.
 #[derive(Args, Debug, Clone)]
@@ -77,8 +77,8 @@ pub fn command(options: &AuditOptions) -> CliResult {
     let mut view: Box<dyn View> = match options {
         AuditOptions { json: true, .. } => Box::new(crate::run::JsonView),
         AuditOptions { quiet: true, .. } => Box::new(crate::run::QuietView),
-        _ if std::io::stdout().is_terminal() => Box::new(LiveView::new()),
-        _ => Box::new(PlainView::new()),
+        _ if std::io::stdout().is_terminal() => Box::new(LiveView::default()),
+        _ => Box::new(PlainView::default()),
     };
     let report = audit::execute(&request, &mut |event| view.show(event))?;
     let verdict = report.verdict().name().into();

@@ -10,9 +10,9 @@ use base::Seed;
 use base::draw::{Axis, Chart, Markup, html};
 use base::units::parse_share;
 use clap::Args;
+use terminal::exit::{CliResult, Exit, usage, write_file};
 
 use crate::arguments::rule;
-use crate::exit::{CliResult, Exit, usage, write_file};
 
 /// More would take minutes.
 const MAX_SERVERS: usize = 1000;
@@ -83,7 +83,7 @@ pub fn command(options: &BalanceOptions) -> CliResult {
 fn queues(options: &BalanceOptions) -> Result<Queues, String> {
     let load = parse_share(&options.load).map_err(|error| match options.load.trim().parse::<f64>() {
         Ok(percent) if (1.0..100.0).contains(&percent) => format!("{error}; did you mean `{}%`?", options.load.trim()),
-        _ => error,
+        _ => error.into(),
     })?;
     match load {
         0.0 => return Err("with a load of 0 there is nothing to compare; write it like `80%`".into()),

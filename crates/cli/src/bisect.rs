@@ -7,11 +7,11 @@ use clap::Args;
 use experiments::bisect::{BisectError, BisectEvent, Bisection};
 use report::compare::CompareGate;
 use run::{PlanSource, RunError};
+use terminal::exit::{CliError, CliResult, Exit, stop_on_signals, usage};
+use terminal::output::printable;
 
 use crate::arguments::{Setting, setting};
-use crate::exit::{CliError, CliResult, Exit, stop_on_signals, usage};
 use crate::status_line::StatusLine;
-use crate::trial::printable;
 
 pub const HELP: &str = "\
 Commits are checked out in a temporary worktree, and each gets the plan as it is now. The failure rate is measured on \
@@ -95,7 +95,7 @@ pub fn command(options: BisectOptions) -> CliResult {
     let line = RefCell::new(StatusLine::new());
     let outcome = request.run(&stop_on_signals()?, &|event| show(&event, &mut line.borrow_mut()));
     drop(line);
-    let outcome = outcome?;
+    let outcome = outcome.map_err(cli_error)?;
     match (&outcome.suspects[..], &outcome.unconfirmed) {
         ([(hash, subject)], Some(reason)) => {
             println!("\nThe search ended at {hash}: {}", printable(subject));
@@ -134,14 +134,12 @@ fn confidence(text: &str) -> Result<f64, String> {
     if (0.5..1.0).contains(&share) { Ok(share) } else { Err("it must be at least 50% and below 100%".into()) }
 }
 
-impl From<BisectError> for CliError {
-    fn from(error: BisectError) -> CliError {
-        let lines = |text: String| text.lines().map(printable).collect::<Vec<_>>().join("\n");
-        match error {
-            BisectError::Usage(text) => usage(lines(text)),
-            BisectError::Unavailable(text) => Exit::Unavailable.error(lines(text)),
-            BisectError::Inconclusive(text) => Exit::Unknown.error(lines(text)),
-            _ => Exit::Interrupted.error("interrupted; the worktrees are removed"),
-        }
+fn cli_error(error: BisectError) -> CliError {
+    let lines = |text: String| text.lines().map(printable).collect::<Vec<_>>().join("\n");
+    match error {
+        BisectError::Usage(text) => usage(lines(text)),
+        BisectError::Unavailable(text) => Exit::Unavailable.error(lines(text)),
+        BisectError::Inconclusive(text) => Exit::Unknown.error(lines(text)),
+        _ => Exit::Interrupted.error("interrupted; the worktrees are removed"),
     }
 }

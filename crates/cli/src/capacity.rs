@@ -13,10 +13,10 @@ use experiments::{PlanText, RunSeries};
 use measure::capacity::{Capacity, CapacitySearch, RateAttempt, RateOutcome};
 use report::Bottleneck;
 use run::{RunError, Stop};
+use terminal::exit::{CliResult, Exit, exit_of, stop_on_signals, usage};
 
 use self::recording::{ADD_DATA, RecordedLoad};
 use crate::arguments::{Setting, setting};
-use crate::exit::{CliResult, Exit, exit_of, stop_on_signals, usage};
 use crate::run::plan_text;
 
 mod curve;
@@ -361,8 +361,8 @@ fn is_confirmed(search: &CapacitySearch) -> bool {
 }
 
 fn print_row(mut label: &str, paragraphs: &[String]) {
-    let width = crate::view::width().clamp(40, 120) - LABEL_WIDTH;
-    for line in paragraphs.iter().flat_map(|text| report::wrap(&text.replace(char::is_control, " "), width)) {
+    let width = terminal::view::width().clamp(40, 120) - LABEL_WIDTH;
+    for line in paragraphs.iter().flat_map(|text| report::wrap(&base::escape::printable_line(text), width)) {
         println!("{:<LABEL_WIDTH$}{line}", std::mem::take(&mut label));
     }
 }

@@ -19,8 +19,8 @@ use history::{Function, History};
 use report::junit::{self, TestCase, TestStatus, TestSuite};
 use runner::record::RunRecord;
 use runner::{CustomModel, Folder, HistoryChecker, analysis};
+use terminal::exit::{CliError, CliResult, Exit, usage, worse, write_file};
 
-use crate::exit::{CliError, CliResult, Exit, usage, worse, write_file};
 use crate::list;
 use output::{FileVerdict, OutputOptions};
 use watchdog::{CheckLimits, WorkerEnd, WorkerHandle};

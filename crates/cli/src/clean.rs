@@ -5,8 +5,7 @@ use std::io;
 use std::path::Path;
 
 use local_backend::PendingHeal;
-
-use crate::exit::{CliResult, Exit};
+use terminal::exit::{CliResult, Exit};
 
 pub fn command(keep: Option<usize>, images: bool, runs: &Path) -> CliResult {
     if keep.is_some() && !runs.is_dir() {

@@ -4,6 +4,7 @@
 
 use std::path::{Path, PathBuf};
 
+use base::escape::shell_word;
 use clap::Args;
 use experiments::compare::{BaselineRuns, require_comparable, require_runnable, run_rounds};
 use experiments::over::Over;
@@ -12,13 +13,12 @@ use measure::Unpaired;
 use report::RunResults;
 use report::compare::{CompareChanges, CompareGate, CompareMethod, CompareTable, Comparison};
 use run::{RunError, RunPlan};
-use runner::folder::shell_word;
 use serde::Serialize;
+use terminal::exit::{CliError, CliResult, Exit, exit_of, stop_on_signals, usage, write_file};
+use terminal::view::width;
 
 use crate::arguments::{Setting, setting};
-use crate::exit::{CliError, CliResult, Exit, exit_of, stop_on_signals, usage, write_file};
 use crate::run::plan_text;
-use crate::view::width;
 
 /// The runs of each row, by its name.
 type Rows = Vec<(String, Vec<RunResults>)>;

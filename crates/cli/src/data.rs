@@ -4,9 +4,8 @@ use std::io::{self, BufWriter, Write};
 use std::path::PathBuf;
 
 use plan::Document;
+use terminal::exit::{CliResult, Exit};
 use workload::records::Dataset;
-
-use crate::exit::{CliResult, Exit};
 
 /// The arguments of `assize data`.
 #[derive(Debug, clap::Args)]
@@ -31,7 +30,7 @@ pub fn command(options: &DataOptions) -> CliResult {
         return Err(Exit::Usage.error(format!("which data of `{}`? {hint}", options.file.display())));
     };
     let mut out = BufWriter::new(io::stdout().lock());
-    crate::output::record(dataset.write(&mut out).and_then(|()| out.flush()));
+    terminal::output::record(dataset.write(&mut out).and_then(|()| out.flush()));
     Ok(Exit::Success)
 }
 

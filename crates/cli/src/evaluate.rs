@@ -5,11 +5,12 @@ use std::path::PathBuf;
 use clap::Args;
 use experiments::suite::evaluate::{Evaluation, Evaluator};
 use experiments::suite::{CaseRecord, Progress, Suite, show_seconds};
+use terminal::exit::{CliResult, Exit};
+use terminal::output::printable;
 
-use crate::exit::{CliResult, Exit};
 use crate::suite::CaseOptions;
+use crate::suite::cli_error;
 use crate::suite::progress::ProgressView;
-use crate::trial::printable;
 
 pub const HELP: &str = "\
 Runs each case on unchanged code to find those that are flaky, and the others against each bug. Without `--patch`, the \
@@ -50,11 +51,11 @@ pub struct EvaluateOptions {
 }
 
 pub fn command(options: &EvaluateOptions) -> CliResult {
-    let suite = Suite::read(&options.cases.file)?;
+    let suite = Suite::read(&options.cases.file).map_err(cli_error)?;
     suite.warnings().iter().for_each(|warning| eprintln!("warning: {warning}"));
     let selection = options.cases.selection();
     let pool = options.cases.pool()?;
-    let mut evaluator = Evaluator::new(&suite, &selection, &pool, &options.cases.runs)?;
+    let mut evaluator = Evaluator::new(&suite, &selection, &pool, &options.cases.runs).map_err(cli_error)?;
     evaluator.rounds = options.rounds;
     evaluator.first_only = options.first;
     let mut view = ProgressView::new(trial_line);
@@ -66,7 +67,7 @@ pub fn command(options: &EvaluateOptions) -> CliResult {
     drop(view);
     // An evaluation that was refused leaves no empty folder.
     let _ = std::fs::remove_dir(evaluator.folder());
-    let evaluation = evaluation?;
+    let evaluation = evaluation.map_err(cli_error)?;
     summarize(&evaluation);
     println!("report  {}", runner::folder::short_path(&evaluator.folder().join("report.html")));
     let (caught, all) = evaluation.score();
@@ -91,7 +92,7 @@ fn summarize(evaluation: &Evaluation) {
     for mutant in &evaluation.mutants {
         let after = mutant.first_catch().map(|(_, seconds)| show_seconds(seconds)).unwrap_or_default();
         let line = format!("{:12} {:width$} {after:>8}  {}", mutant.status().name(), mutant.name, mutant.explanation());
-        println!("{}", console::truncate_str(&printable(line.trim_end()), crate::view::width().max(120), "…"));
+        println!("{}", console::truncate_str(&printable(line.trim_end()), terminal::view::width().max(120), "…"));
     }
     println!();
     for (id, problem) in evaluation.cases.iter().filter_map(|case| Some((&case.id, case.problem()?))) {

@@ -4,7 +4,8 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use crate::exit::{CliError, CliResult, Exit, unwritable, usage};
+use terminal::exit::{CliError, CliResult, Exit, unwritable, usage};
+
 use crate::new::{create, create_folder};
 use crate::schema::SchemaKind;
 

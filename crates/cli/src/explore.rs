@@ -9,16 +9,16 @@ mod plain_run;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use base::escape::shell_word;
 use base::units::parse_duration;
 use clap::Args;
 use explore::Exploration;
 use run::{PlanSource, Stop};
-use runner::folder::shell_word;
+use terminal::exit::{CliResult, Exit, exit_of, stop_on_signals, usage};
 
 use self::openapi::SearchPlan;
 use self::output::{SearchView, print_summary};
 use crate::arguments::{Setting, setting};
-use crate::exit::{CliResult, Exit, exit_of, stop_on_signals, usage};
 use crate::run::RunOptions;
 use crate::run::record::{self, AfterRecording};
 use crate::test_command::is_compose_file;

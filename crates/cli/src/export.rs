@@ -10,8 +10,7 @@ use history::import::{self, ImportOptions};
 use history::{History, OperationSource, RecordStream};
 use runner::analysis;
 use runner::export::{hlog, jtl, openmetrics};
-
-use crate::exit::{CliResult, Exit};
+use terminal::exit::{CliResult, Exit};
 
 /// The formats of `export`.
 #[derive(ValueEnum, Debug, Clone, Copy)]
@@ -36,7 +35,7 @@ pub enum ExportFormat {
 /// Prints the history in this format.
 pub fn command(history: &Path, format: ExportFormat) -> CliResult {
     let mut out = io::BufWriter::new(io::stdout().lock());
-    crate::output::record(export(history, format, &mut out)?.and_then(|()| out.flush()));
+    terminal::output::record(export(history, format, &mut out)?.and_then(|()| out.flush()));
     Ok(Exit::Success)
 }
 

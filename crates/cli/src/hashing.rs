@@ -12,8 +12,7 @@ use base::units::{show_count, show_duration};
 use base::{Seed, io_error};
 use clap::Args;
 use serde_json::{Value, json};
-
-use crate::exit::{CliResult, Exit, usage, write_file};
+use terminal::exit::{CliResult, Exit, usage, write_file};
 
 /// Options of `hashing`.
 #[derive(Args, Debug, Clone)]

@@ -3,7 +3,8 @@
 //!
 //! A paragraph is one line, which clap wraps to the terminal. Examples fit into 96 columns.
 
-use crate::exit;
+use terminal::exit;
+
 use crate::list::wrap;
 
 /// The subcommands by task. Every subcommand that is not hidden is in exactly one group.

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 
 use ::import::{ImportOptions, ImportedPlan, MAX_INPUT_BYTES};
 
-use crate::exit::{CliResult, Exit};
+use terminal::exit::{CliResult, Exit};
+
 use crate::input;
 
 /// The arguments of `assize import`.
@@ -101,7 +102,7 @@ fn report(plan: &ImportedPlan, output: Option<&Path>) {
         println!("it sends no writes to another machine until `workload.allow_remote` names that host");
         println!(
             "read it, point it at a system that you may load, then: assize try {}",
-            runner::folder::shell_word(&output.to_string())
+            base::escape::shell_word(&output.to_string())
         );
     }
 }

@@ -3,8 +3,7 @@
 
 use clap::ValueEnum;
 use serde::Serialize;
-
-use crate::exit::Exit;
+use terminal::exit::Exit;
 
 /// The categories of `list`.
 #[derive(ValueEnum, Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,11 +4,11 @@ use std::io::IsTerminal;
 
 use ::run::{Event, RunError};
 use load::agents::{AgentSettings, Job, TeamProgress};
+use terminal::exit::{CliResult, Exit, exit_of, usage};
+use terminal::view::{LiveView, PlainView, View};
 use url_load::{LoadConfig, LoadExtras, LoadObjective, LoadResults, redacted, run_load, run_load_on_agents};
 
 use self::watchers::LoadWatchers;
-use crate::exit::{CliResult, Exit, exit_of, usage};
-use crate::view::{LiveView, PlainView, View};
 
 mod config;
 mod options;
@@ -31,7 +31,7 @@ pub fn command(urls: &[String], options: &LoadOptions) -> CliResult {
     let job = (!options.agents.is_empty()).then(|| crate::agent::url_load_job(options)).transpose();
     let job = job.map_err(|error| usage(error.to_string()))?;
     let (config, extras) = read_config(urls, options, &control).map_err(usage)?;
-    let stop = crate::exit::stop_on_signals()?;
+    let stop = terminal::exit::stop_on_signals()?;
     let job = job.as_ref().map(|(job, _)| job);
     watchers.begin(url, planned_seconds(&config, options), options)?;
     let mut results = run_with_progress(url, &config, &extras, options, &mut watchers, job, &stop)?;
@@ -96,7 +96,7 @@ fn run_with_progress(
     let mut view: Option<Box<dyn View>> = match (options.json || options.quiet, std::io::stdout().is_terminal()) {
         (true, _) => None,
         (false, true) => Some(Box::new(LiveView::for_load(url, planned_seconds(config, options)))),
-        (false, false) => Some(Box::new(PlainView::new())),
+        (false, false) => Some(Box::new(PlainView::default())),
     };
     if let Some(view) = &mut view
         && std::io::stdout().is_terminal()

@@ -41,7 +41,7 @@ impl Log for StderrLogger {
             None => ("real", self.start.elapsed().as_secs_f64()),
         };
         let message = plan::secret::redact(&record.args().to_string());
-        let message = String::from_iter(message.chars().map(base::escape::printable));
+        let message = base::escape::printable_line(&message);
         eprintln!("[{seconds:11.6} {clock:7}] {:5} {}: {message}", record.level(), record.target());
     }
 

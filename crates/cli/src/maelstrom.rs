@@ -2,7 +2,6 @@
 
 use std::io::IsTerminal;
 
-use crate::exit::{CliResult, Exit, unwritable, usage};
 use crate::run::{self, RunOptions};
 
 mod options;
@@ -10,6 +9,7 @@ mod plan;
 
 pub use options::MaelstromCommand;
 use options::MaelstromOptions;
+use terminal::exit::{CliResult, Exit, unwritable, usage};
 
 /// Runs one of Maelstrom's commands.
 pub fn command(command: &MaelstromCommand) -> CliResult {

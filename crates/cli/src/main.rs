@@ -3,23 +3,23 @@
 
 /// Shadows `print!` with a version that redacts secrets and never panics: see [`output`].
 macro_rules! print {
-    ($($part:tt)*) => { crate::output::to_stdout(&format!($($part)*)) };
+    ($($part:tt)*) => { terminal::output::to_stdout(&format!($($part)*)) };
 }
 
 /// Shadows `println!` in the same way.
 macro_rules! println {
-    () => { crate::output::to_stdout("\n") };
-    ($($part:tt)*) => { crate::output::to_stdout(&(format!($($part)*) + "\n")) };
+    () => { terminal::output::to_stdout("\n") };
+    ($($part:tt)*) => { terminal::output::to_stdout(&(format!($($part)*) + "\n")) };
 }
 
 /// Shadows `eprint!` with a version that redacts secrets and ignores errors.
 macro_rules! eprint {
-    ($($part:tt)*) => { crate::output::to_stderr(&format!($($part)*)) };
+    ($($part:tt)*) => { terminal::output::to_stderr(&format!($($part)*)) };
 }
 
 /// Shadows `eprintln!` in the same way.
 macro_rules! eprintln {
-    ($($part:tt)*) => { crate::output::to_stderr(&(format!($($part)*) + "\n")) };
+    ($($part:tt)*) => { terminal::output::to_stderr(&(format!($($part)*) + "\n")) };
 }
 
 mod agent;
@@ -34,7 +34,6 @@ mod compare;
 mod data;
 mod evaluate;
 mod examples;
-mod exit;
 mod explore;
 mod export;
 mod hashing;
@@ -53,7 +52,6 @@ mod new_kubernetes;
 mod new_openapi;
 mod node;
 mod options;
-mod output;
 mod proxy;
 mod proxy_server;
 mod python;
@@ -70,7 +68,6 @@ mod status_line;
 mod suite;
 mod test_command;
 mod trial;
-mod view;
 mod virtual_probe;
 
 use std::path::Path;
@@ -79,10 +76,12 @@ use std::process::ExitCode;
 use ::run::RunError;
 
 use arguments::{Arguments, Command};
-use exit::{CliError, CliResult, Exit, exit_of, failed};
+use runner::RunOptions;
+use terminal::exit::{self, CliError, CliResult, Exit, exit_of, failed};
+use terminal::output;
 
 fn main() -> ExitCode {
-    base::release::set_commit(option_env!("ASSIZE_COMMIT"));
+    base::release::set_commit(terminal::COMMIT);
     if let Err(error) = secret_options::restart_without_secrets() {
         return Exit::Unavailable.error(format!("assize cannot start itself: {error}")).print().into();
     }
@@ -169,7 +168,12 @@ fn report(run: &Path, open: bool) -> CliResult {
     let exit_code = match ::audit::AuditReport::rewrite(&folder)? {
         Some(audit) => audit.exit_code,
         None => {
-            let results = runner::analysis::write_reports(&::run::REGISTRY, &folder, ::check::Limit::default())?;
+            let results = runner::analysis::write_reports(
+                &::run::REGISTRY,
+                &folder,
+                ::check::Limit::default(),
+                RunOptions::default(),
+            )?;
             // Standard output has only the path, for scripts.
             if let Some(failure) = results.main_failure() {
                 eprintln!("{}", results.what_happened(failure));

@@ -18,8 +18,7 @@ use std::time::Duration;
 
 use pages::HugePages;
 use rustix::process::{Resource, getrlimit};
-
-use crate::exit::Exit;
+use terminal::exit::Exit;
 
 /// Allocations of this size and more are checked against the limit.
 const MIN_CHECKED_BYTES: usize = 1 << 20;

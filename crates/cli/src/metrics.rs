@@ -9,8 +9,7 @@ use experiments::serve::otlp::{self, OtlpPusher, OtlpSettings};
 use experiments::serve::{LiveMetrics, MetricsServer};
 use runner::Event;
 use rustix::process::{Signal, set_parent_process_death_signal};
-
-use crate::exit::{CliResult, Exit, usage};
+use terminal::exit::{CliResult, Exit, usage};
 
 /// Serves or pushes the figures of the runs of this process.
 pub struct MetricsPublisher {

@@ -4,11 +4,11 @@ use std::fs::OpenOptions;
 use std::io::{self, ErrorKind, Write};
 use std::path::Path;
 
+use base::escape::shell_word;
 use clap::ValueEnum;
 use run::registry::products::{MAIN_PLAN, PRODUCTS, Product};
-use runner::folder::shell_word;
+use terminal::exit::{CliError, CliResult, Exit, unwritable, usage};
 
-use crate::exit::{CliError, CliResult, Exit, unwritable, usage};
 use crate::new_kubernetes::names_manifests;
 use crate::new_openapi::{OpenApiOptions, with_workload};
 use crate::schema::SchemaKind;

@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 
 use deployments::compose::ComposeProgram;
 use run::registry::products::PRODUCTS;
-
-use crate::exit::{CliError, Exit};
+use terminal::exit::{CliError, Exit};
 
 /// Whether `--from` names a Compose file, and not a product.
 pub fn is_compose_file(source: &str) -> bool {

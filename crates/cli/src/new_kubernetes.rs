@@ -4,8 +4,7 @@
 use std::path::Path;
 
 use deployments::kubernetes::{draft_plan, has_manifests};
-
-use crate::exit::{CliError, Exit};
+use terminal::exit::{CliError, Exit};
 
 /// It names no file, so paths count from the current folder.
 const SOURCE_NAME: &str = "(draft)";

@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use import::openapi::{FileBundle, ReferredFile, WorkloadDraft};
-
-use crate::exit::{CliResult, Exit, usage};
+use terminal::exit::{CliResult, Exit, usage};
 
 /// The sections of a draft that the workload replaces.
 const REPLACED_SECTIONS: [&str; 3] = ["client", "workload", "objectives"];

@@ -1,10 +1,9 @@
 //! The hidden subcommands that a run starts: `assize node`, one node of a reference protocol,
 //! `assize client`, a built-in client program, and `assize host`, which runs nodes on another host.
 
-pub use self::options::NodeOptions;
-use crate::exit::{CliResult, Exit};
+use terminal::exit::{CliResult, Exit};
 
-mod options;
+pub use terminal::node::NodeOptions;
 
 /// Serves the node.
 pub fn command(options: NodeOptions) -> CliResult {

@@ -8,9 +8,9 @@ use base::io_error::explain;
 use base::units::{parse_duration, show_count};
 use clap::Args;
 use runner::tls::CONNECT_TIMEOUT;
+use terminal::exit::{CliResult, Exit, stop_on_signals, usage};
 
 use crate::arguments::rule;
-use crate::exit::{CliResult, Exit, stop_on_signals, usage};
 
 /// Options of `proxy`.
 #[derive(Args, Debug)]

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
+use terminal::exit::{CliResult, Exit, usage};
 
 use crate::arguments::Setting;
 use crate::check::CheckOptions;
-use crate::exit::{CliResult, Exit, usage};
 use crate::run::RunOptions;
 use crate::sim::SimOptions;
 

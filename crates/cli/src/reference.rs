@@ -6,8 +6,7 @@ mod settings;
 use std::path::Path;
 
 use plan::reference::{Section, markdown, table};
-
-use crate::exit::{self, CliResult, Exit, write_file};
+use terminal::exit::{self, CliResult, Exit, write_file};
 
 /// Writes the pages into a folder, or checks that they are up to date.
 pub fn command(folder: &Path, check: bool) -> CliResult {

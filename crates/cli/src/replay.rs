@@ -3,14 +3,16 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use base::escape::shell_word;
 use base::units::parse_duration;
 use clap::Args;
 use run::record::RunRecord;
 use run::{Event, Folder, PlanSource, RunError, RunRequest};
-use runner::folder::{shell_word, short_path};
+use runner::RunOptions;
+use runner::folder::short_path;
+use terminal::exit::{CliResult, Exit, exit_of, stop_on_signals, usage};
 use virtual_backend::checkpoints::RunDifference;
 
-use crate::exit::{CliResult, Exit, exit_of, stop_on_signals, usage};
 use crate::status_line::StatusLine;
 
 pub const HELP: &str = "\
@@ -117,12 +119,9 @@ fn find_cause(run: &Folder, options: &ReplayOptions) -> CliResult {
         return Err(exit.error("there was no time for the first continuations; raise `--for`"));
     };
     run.write_json(report::FailureCause::FILE, &cause).map_err(RunError::from)?;
-    runner::analysis::write_reports(&run::REGISTRY, run, ::check::Limit::default())?;
+    runner::analysis::write_reports(&run::REGISTRY, run, ::check::Limit::default(), RunOptions::default())?;
     println!("{}", cause.describe());
-    cause
-        .events
-        .iter()
-        .for_each(|event| println!("  {}", String::from_iter(event.chars().map(base::escape::printable))));
+    cause.events.iter().for_each(|event| println!("  {}", base::escape::printable_line(event)));
     println!("report  {}", short_path(&run.file("report.html")));
     if let Some((_, to)) = cause.jump
         && cause.is_sharp()

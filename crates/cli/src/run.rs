@@ -7,12 +7,12 @@ use clap::Args;
 use run::PlanSource;
 use run::{Event, Folder, RunError, RunRequest, Stop};
 use runner::seeds::{self, SeedJob};
+use terminal::exit::{CliResult, Exit, exit_of, failed, stop_on_signals, usage, worse};
+use terminal::view::{self, View};
 
 use self::foreground::{ForegroundCommand, ForegroundView};
 use crate::arguments::{Setting, at_least_one, setting};
-use crate::exit::{CliResult, Exit, exit_of, failed, stop_on_signals, usage, worse};
 use crate::metrics::MetricsPublisher;
-use crate::view::{self, View};
 
 mod foreground;
 pub mod record;
@@ -215,7 +215,11 @@ impl Series<'_> {
 
     fn execute(&self, plan: run::RunPlan) -> Result<report::RunResults, RunError> {
         let mut view = self.view();
-        run::execute(RunRequest::new(plan, &self.options.runs, self.stop), &mut |event: &Event| {
+        let mut request = RunRequest::new(plan, &self.options.runs, self.stop);
+        if sut::memo::is_inherited() {
+            request.options = runner::RunOptions::OF_SEARCH;
+        }
+        run::execute(request, &mut |event: &Event| {
             self.metrics.iter().for_each(|metrics| metrics.observe(event));
             view.show(event);
         })
@@ -311,7 +315,7 @@ impl Series<'_> {
 pub fn show_node_exit(results: &report::RunResults) {
     if let Some(problem) = results.all_findings().iter().find(|it| it.is_node_exit()).map(report::Finding::to_problem) {
         let lines = std::iter::once(&problem.title).chain(&problem.evidence);
-        lines.for_each(|line| eprintln!("  {}", crate::trial::printable(line)));
+        lines.for_each(|line| eprintln!("  {}", terminal::output::printable(line)));
     }
 }
 
@@ -363,7 +367,7 @@ fn with_program(results: &report::RunResults) -> report::RunResults {
     }
     for command in &mut results.reproduction.repeat {
         if let Some(rest) = command.command.strip_prefix("assize ") {
-            command.command = format!("{} {rest}", runner::folder::shell_word(&called));
+            command.command = format!("{} {rest}", base::escape::shell_word(&called));
         }
     }
     results

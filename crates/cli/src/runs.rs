@@ -2,18 +2,18 @@
 
 use std::path::{Path, PathBuf};
 
+use base::escape::shell_word;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 use experiments::run_index::{
     FailureGroup, IndexedRun, IndexedSearch, Metric, RunFilter, RunIndex, RunStatus, RunTrend, RunsFolder,
     SearchFailure,
 };
-use runner::folder::shell_word;
 use serde_json::{Value, json};
+use terminal::exit::{CliResult, Exit, usage};
+use terminal::output::printable;
 
-use crate::exit::{CliResult, Exit, usage};
 use crate::status_line::StatusLine;
-use crate::trial::printable;
 
 pub const HELP: &str = "\
 The index, runs/index.sqlite, is updated from the run folders each time. It can be deleted at any time. A `+` after a \

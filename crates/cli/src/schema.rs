@@ -8,9 +8,9 @@ use std::path::Path;
 
 use plan::reference::{Field, Section, field, sentence};
 use serde_json::{Map, Value, json};
+use terminal::exit::{CliError, write_file};
 
 use self::types::{JsonType, choices, json_types};
-use crate::exit::{CliError, write_file};
 
 mod types;
 
@@ -60,7 +60,7 @@ impl SchemaKind {
         let Ok(existing) = std::fs::read(&schema) else { return crate::new::create(&schema, self.text()) };
         if existing != self.text().as_bytes() {
             let folder = Path::new(".").join(file.parent().unwrap_or(Path::new("")));
-            let command = format!("assize new schema {}", runner::folder::shell_word(&folder.to_string_lossy()));
+            let command = format!("assize new schema {}", base::escape::shell_word(&folder.to_string_lossy()));
             eprintln!("note: {} is edited or from another release; `{command}` replaces it", schema.display());
         }
         Ok(())

@@ -7,8 +7,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use runner::folder::{create_private_folder, create_runs_folder};
-
-use crate::exit::{CliResult, unwritable};
+use terminal::exit::{CliResult, unwritable};
 
 const FOLDER: &str = ".secrets";
 

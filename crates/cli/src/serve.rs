@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use experiments::serve::SiteServer;
+use terminal::exit::{CliResult, Exit};
 
-use crate::exit::{CliResult, Exit};
 use crate::status_line::StatusLine;
 
 pub const HELP: &str = "\

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use ::sim::Transcript;
 use ::sim::explore::{Case, Finding, HistoryVerdict, Level, Run, Scope, SearchSubject, ShrinkResult, shrink};
+use base::escape::shell_word;
 use base::io_error;
 use base::units::{parse_duration, show_count, show_duration};
 use local_backend::simulated::search::{SearchResult, SimulationSearch};
@@ -15,9 +16,8 @@ use reference_system::ObjectWorkload;
 use reference_system::ReferenceProtocol;
 use reference_system::built_in::PROTOCOLS;
 use run::Stop;
-use runner::folder::{create_private_folder, create_runs_folder, shell_word};
-
-use crate::exit::{CliResult, Exit, stop_on_signals, unwritable, usage, write_file};
+use runner::folder::{create_private_folder, create_runs_folder};
+use terminal::exit::{CliResult, Exit, stop_on_signals, unwritable, usage, write_file};
 
 mod bugs;
 mod byzantine;

@@ -23,7 +23,7 @@ impl StatusLine {
             self.last_written = Instant::now();
         } else if self.term.is_term() && self.last_written.elapsed() > Duration::from_millis(100) {
             self.clear();
-            eprint!("{}", console::truncate_str(&text(), crate::view::width().saturating_sub(1), ""));
+            eprint!("{}", console::truncate_str(&text(), terminal::view::width().saturating_sub(1), ""));
             self.last_written = Instant::now();
             self.is_visible = true;
         }

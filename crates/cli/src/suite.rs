@@ -8,10 +8,10 @@ use clap::Args;
 use experiments::suite::{
     CaseRecord, CaseStatus, Execution, Job, PastExecutions, Pool, Selection, Shard, Suite, SuiteError, show_seconds,
 };
+use terminal::exit::{CliError, CliResult, Exit, exit_of, stop_on_signals, worse};
+use terminal::output::printable;
 
 use crate::arguments::{Setting, setting};
-use crate::exit::{CliError, CliResult, Exit, exit_of, stop_on_signals, worse};
-use crate::trial::printable;
 
 pub mod progress;
 
@@ -124,7 +124,7 @@ impl CaseOptions {
 }
 
 pub fn command(options: &SuiteOptions) -> CliResult {
-    let suite = Suite::read(&options.cases.file)?;
+    let suite = Suite::read(&options.cases.file).map_err(cli_error)?;
     suite.warnings().iter().for_each(|warning| eprintln!("warning: {warning}"));
     let past = PastExecutions::from_suite(&options.cases.runs, &suite);
     let mut selection = options.cases.selection();
@@ -137,9 +137,9 @@ pub fn command(options: &SuiteOptions) -> CliResult {
         let Some(jobs) = failed_jobs(&suite, &selection, &past, options)? else { return Ok(Exit::Success) };
         jobs
     } else if options.resume {
-        selection.resumed_jobs(&suite, &past)?
+        selection.resumed_jobs(&suite, &past).map_err(cli_error)?
     } else {
-        selection.jobs(&suite)?
+        selection.jobs(&suite).map_err(cli_error)?
     };
     if options.dry_run {
         dry_run(&jobs, &past, options.cases.workers());
@@ -159,7 +159,7 @@ fn failed_jobs(
         let runs = options.cases.runs.display();
         return Err(Exit::NoInput.error(format!("`--failed` needs an earlier execution of this suite in `{runs}`")));
     }
-    let failures = selection.failures(suite, past)?;
+    let failures = selection.failures(suite, past).map_err(cli_error)?;
     failures.notes.iter().for_each(|note| eprintln!("note: {}", printable(note)));
     if let Some(folder) = past.unfinished() {
         eprintln!("note: `{}` did not end, and `--failed` leaves out the cases that it never ran", folder.display());
@@ -178,7 +178,7 @@ fn execute(suite: &Suite, jobs: &[Job], past: &PastExecutions, options: &SuiteOp
     if let Some(folder) = past.unfinished().filter(|_| options.resume && !Execution::can_resume(jobs, past)) {
         eprintln!("note: starting anew: `{}` had other cases, seeds or `--set`, or still runs", folder.display());
     }
-    let mut execution = Execution::open(suite, jobs, &options.cases.runs, past, options.resume)?;
+    let mut execution = Execution::open(suite, jobs, &options.cases.runs, past, options.resume).map_err(cli_error)?;
     let cases = jobs.iter().zip(&execution.record().cases);
     let remaining: Vec<Job> = cases.filter(|(_, case)| !case.status.has_result()).map(|(job, _)| job.clone()).collect();
     let (_, time) = experiments::suite::timetable(&with_measured_times(&remaining, past), pool.workers);
@@ -201,7 +201,7 @@ fn execute(suite: &Suite, jobs: &[Job], past: &PastExecutions, options: &SuiteOp
     if matches!(outcome, Err(SuiteError::Interrupted)) {
         return Err(Exit::Interrupted.error("interrupted; the same command with `--resume` continues"));
     }
-    outcome?;
+    outcome.map_err(cli_error)?;
     let record = execution.record();
     let has_only_skipped = !jobs.is_empty() && record.count(CaseStatus::Skipped) == jobs.len();
     let start = if has_only_skipped { Exit::Unknown } else { Exit::Success };
@@ -268,14 +268,14 @@ fn exit_of_case(code: u8) -> Exit {
     errors.into_iter().find(|exit| *exit as u8 == code).unwrap_or_else(|| exit_of(code))
 }
 
-impl From<SuiteError> for CliError {
-    fn from(error: SuiteError) -> CliError {
-        match error {
-            SuiteError::BadData(_) => Exit::BadData.error(error.to_string().trim_start_matches("error: ")),
-            SuiteError::NotFound(_) => Exit::NoInput.error(error),
-            SuiteError::Usage(_) => Exit::Usage.error(error),
-            SuiteError::Interrupted => Exit::Interrupted.error(error),
-            _ => Exit::Unavailable.error(error),
-        }
+/// The error of a suite, with its exit code.
+pub fn cli_error(error: SuiteError) -> CliError {
+    match error {
+        SuiteError::Plan(diagnostics) => run::RunError::Plan(diagnostics).into(),
+        SuiteError::BadData(_) => Exit::BadData.error(error),
+        SuiteError::NotFound(_) => Exit::NoInput.error(error),
+        SuiteError::Usage(_) => Exit::Usage.error(error),
+        SuiteError::Interrupted => Exit::Interrupted.error(error),
+        _ => Exit::Unavailable.error(error),
     }
 }

@@ -5,8 +5,7 @@ use std::path::Path;
 
 use plan::toml_text::{list, string};
 use run::RunError;
-
-use crate::exit::CliResult;
+use terminal::exit::CliResult;
 
 /// The command's usual table in `[tests]`.
 pub(crate) const TEST_NAME: &str = "command";
@@ -76,7 +75,7 @@ pub(crate) fn shell_line(command: &[String]) -> String {
 
 fn quote(word: &str) -> String {
     if !word.contains('{') {
-        return runner::folder::shell_word(word);
+        return base::escape::shell_word(word);
     }
     let mut quoted = String::new();
     for (index, character) in word.char_indices() {

@@ -5,21 +5,23 @@ use std::path::Path;
 use std::time::Duration;
 
 use base::NodeId;
+use base::escape::shell_word;
 use drivers::http::http1::{self, ResponseContext};
 use history::{Answer, Datum, ErrorKind, Function, Outcome};
 use plan::secret::{is_secret_name, redact, redact_response, register_fields};
 use run::{Event, PlanSource, RunError, RunRequest};
-use runner::folder::{create_runs_subfolder, log_tail, shell_word, short_path};
+use runner::folder::{create_runs_subfolder, log_tail, short_path};
 use runner::trial::{CallTrial, Exchange, Transfer, Trial, TriedCall};
+use terminal::exit::{CliResult, Exit, stop_on_signals};
+use terminal::output::printable;
 use workload::custom;
 use workload::scenario::POLL_PENDING;
 
 use crate::arguments::Setting;
-use crate::exit::{CliResult, Exit, stop_on_signals};
 
 /// How much of a request or a response is shown.
 const MAX_LINES: usize = 25;
-const MAX_LINE_CHARACTERS: usize = 400;
+
 const LOG_LINES: usize = 8;
 
 pub fn command(plan: &str, set: &[Setting], runs: &Path) -> CliResult {
@@ -252,8 +254,8 @@ fn show_transfer(transfer: &Transfer, server: &str, max_lines: usize) {
     for line in lines.iter().take(max_lines) {
         let secret_header =
             line.split_once(": ").filter(|(name, _)| !name.contains([' ', '"']) && is_secret_name(name));
-        let line =
-            secret_header.map_or_else(|| printable(line), |(name, _)| format!("{}: [redacted]", printable(name)));
+        let line = secret_header
+            .map_or_else(|| printable(&with_escapes(line)), |(name, _)| format!("{}: [redacted]", printable(name)));
         println!("{}", format!("  {server} {arrow} {line}").trim_end());
     }
     if lines.len() > max_lines && max_lines > 1 {
@@ -290,11 +292,8 @@ fn show_logs(trial: &Trial) {
     }
 }
 
-/// One line without secrets, with control characters as escapes so that they cannot reach the
-/// terminal.
-pub fn printable(text: &str) -> String {
-    let text = redact(text);
+/// Shows the control characters of a protocol's bytes as escapes, like those that are not UTF-8.
+fn with_escapes(line: &str) -> String {
     let escape = |c: char| if c.is_control() { format!("\\x{:02x}", u32::from(c)) } else { c.to_string() };
-    let shown: String = text.chars().take(MAX_LINE_CHARACTERS).map(escape).collect();
-    if text.chars().nth(MAX_LINE_CHARACTERS).is_some() { shown + "..." } else { shown }
+    redact(line).chars().map(escape).collect()
 }

@@ -5,10 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use terminal::exit::Exit;
 use testbed::child::{StopReason, SupervisedChild};
 use testbed::{Guard, Registry};
-
-use crate::exit::Exit;
 
 /// How long the child may take. It needs some hundredths of a second.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -1,16 +1,7 @@
 //! The shortest way to a first report: `assize run`, with a registry of one system and one testbed.
-//! That is half of the build. The modules are those of the binary `assize`.
+//! That is half of the build.
 
 #![forbid(unsafe_code)]
-
-#[path = "../../cli/src/exit.rs"]
-#[expect(dead_code, reason = "the other subcommands use the rest")]
-mod exit;
-#[path = "../../cli/src/node/options.rs"]
-mod node;
-#[allow(dead_code, reason = "only `assize load` has a view without a plan")]
-#[path = "../../cli/src/view.rs"]
-mod view;
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -19,8 +10,8 @@ use clap::{Parser, Subcommand};
 use reference_system::ReferenceProtocol;
 use runner::{PlanSource, Registry, RunRequest};
 use sut::{RunError, SystemKind};
-
-use exit::{CliError, CliResult, Exit};
+use terminal::exit::{self, CliError, CliResult, Exit};
+use terminal::{node, view};
 
 static RAFT: ReferenceProtocol = ReferenceProtocol::new::<raft::RaftKv>();
 static SYSTEMS: &[SystemKind] =
@@ -49,7 +40,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    base::release::set_commit(option_env!("ASSIZE_COMMIT"));
+    base::release::set_commit(terminal::COMMIT);
     let result = match Arguments::try_parse() {
         Ok(Arguments { command: Some(Command::Node(options)), .. }) => options.serve(&RAFT),
         Ok(Arguments { set, .. }) => run(&set),

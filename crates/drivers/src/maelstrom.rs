@@ -19,6 +19,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::Problem;
 use base::{NodeId, Seed, Time};
 use history::Function;
 use plan::reference::{Section, field};
@@ -122,8 +123,8 @@ impl Maelstrom {
         }
         let is_named = !names.is_empty();
         let names = if is_named { names } else { (first..first + nodes).map(|number| format!("n{number}")).collect() };
-        if let Err((message, help)) = check_names(&names, nodes) {
-            system.error("names", message, help);
+        if let Err(problem) = check_names(&names, nodes) {
+            system.problem("names", problem);
             return None;
         }
         let mut info = DeploymentInfo::new("maelstrom", nodes, Launch::Processes { ports: Vec::new(), relayed: false });
@@ -138,13 +139,13 @@ impl Maelstrom {
 }
 
 /// Validates node names, which address messages and name folders.
-fn check_names(names: &[String], nodes: usize) -> Result<(), (String, &'static str)> {
+fn check_names(names: &[String], nodes: usize) -> Result<(), Problem> {
     if names.len() != nodes {
-        return Err((format!("{} names for {nodes} nodes", names.len()), "name each node once"));
+        return Err(Problem::new(format!("{} names for {nodes} nodes", names.len()), "name each node once"));
     }
     if let Some(name) = names.iter().enumerate().find_map(|(index, name)| names[..index].contains(name).then_some(name))
     {
-        return Err((format!("two nodes are called `{name}`"), "name each node once"));
+        return Err(Problem::new(format!("two nodes are called `{name}`"), "name each node once"));
     }
     let is_client = |name: &str| name.strip_prefix('c').is_some_and(|rest| rest.parse::<u32>().is_ok());
     let is_plain = |name: &str| {
@@ -153,7 +154,7 @@ fn check_names(names: &[String], nodes: usize) -> Result<(), (String, &'static s
     };
     let taken = |name: &str| is_client(name) || SERVICES.contains(&name);
     match names.iter().find(|name| !is_plain(name) || taken(name)) {
-        Some(name) => Err((
+        Some(name) => Err(Problem::new(
             format!("`{name}` is no name for a node"),
             "choose letters and digits; `c1` and the like are clients, and `lin-kv` and the like are services",
         )),

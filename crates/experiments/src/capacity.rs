@@ -8,7 +8,6 @@ use std::time::Duration;
 use measure::Objective;
 use measure::capacity::{CapacitySearch, RateAttempt, RateOutcome};
 use report::{Micros, ObjectiveStatus, RequestCalls, RunResults, Verdict};
-use runner::TOO_FEW_CLIENTS;
 use workload::scenario::Sessions;
 use workload::{Profile, Shape, Spacing};
 
@@ -244,7 +243,7 @@ fn outcome(results: &RunResults) -> RateOutcome {
     let missed = invalid.into_iter().chain(missed(results)).chain(backlog);
     let missed: Vec<String> = missed.collect();
     if !missed.is_empty() {
-        let client_notes = results.notes.iter().filter(|note| note.starts_with(TOO_FEW_CLIENTS)).cloned();
+        let client_notes = results.load.too_few_clients.clone();
         return RateOutcome::Failed(missed.into_iter().chain(client_notes).collect::<Vec<_>>().join("; "));
     }
     let undecided =

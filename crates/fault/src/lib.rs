@@ -86,7 +86,7 @@ pub use machine::MachineRule;
 pub use moves::{ClientAccess, FaultMove, MoveSchedule, MoveStep, MoveWait, OperationClass};
 pub use packet::{PacketCounters, PacketRule, PacketShaper};
 pub use regions::Regions;
-pub use registry::{FAULTS, FaultKind, FaultVariant, Requirement, page, phrase};
+pub use registry::{FAULTS, FaultImpact, FaultKind, FaultVariant, Requirement, page, phrase};
 pub use schedule::{Injection, Schedule, reference};
 pub use search_space::{KnownFailure, SearchSpace, SettingRange};
 pub use target::{ClusterView, FaultTarget, Topology};

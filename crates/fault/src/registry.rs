@@ -64,6 +64,8 @@ pub struct FaultKind {
     /// What it did, as a clause for the summary of a failure. `{nodes}`, `{was}`, `{links}`,
     /// `{duration}` and `{options}` are filled in. Without one, the fault is quoted as the plan has it.
     pub phrase: Option<&'static str>,
+    /// What the explanation of a failure must know about it.
+    pub impact: FaultImpact,
     /// The capabilities that a testbed needs for it.
     pub needs: &'static [Requirement],
     /// Its settings beside `at`, `lasts`, `kind` and `target`.
@@ -73,6 +75,48 @@ pub struct FaultKind {
     pub read: fn(&Table<'_>) -> Option<Arc<dyn FaultEffect>>,
     /// As `read`, for random schedules: options that are not set are drawn.
     pub draw: fn(&Table<'_>, &mut Rng) -> Option<Arc<dyn FaultEffect>>,
+}
+
+/// What a kind of fault does to the nodes or calls that it hits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FaultImpact {
+    /// A node ends without warning, and is started again.
+    Crash,
+    /// Nodes are asked to stop, and are started again.
+    OrderlyRestart,
+    /// A node loses its whole disk.
+    LostDisk,
+    /// A node loses one of its processes, or a part of a file.
+    PartialLoss,
+    /// A call is handled, but its reply does not arrive.
+    LostReply,
+    /// The connection of a call ends, before or after the call is handled.
+    Reset,
+    /// A call gets an error as its response.
+    ErrorResponse,
+    /// A call arrives late.
+    Delay,
+    /// Threads wait, which only makes a race likelier.
+    HeldThreads,
+    /// None of these.
+    Other,
+}
+
+impl FaultImpact {
+    /// The impact of the kind with this name, as a run folder has it.
+    pub fn of_kind(name: &str) -> FaultImpact {
+        FAULTS.iter().find(|kind| kind.name == name).map_or(FaultImpact::Other, |kind| kind.impact)
+    }
+
+    /// Whether it destroys what a node has in memory or on disk.
+    pub fn destroys_state(self) -> bool {
+        matches!(self, Self::Crash | Self::OrderlyRestart | Self::LostDisk | Self::PartialLoss)
+    }
+
+    /// Whether it makes a call fail.
+    pub fn breaks_call(self) -> bool {
+        matches!(self, Self::LostReply | Self::Reset | Self::ErrorResponse)
+    }
 }
 
 /// A form of a kind that is described in other words than the kind itself.

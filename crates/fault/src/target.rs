@@ -1,5 +1,6 @@
 //! Selects the nodes that a fault affects: the leader, a follower, a minority and so on.
 
+use base::Problem;
 use base::{NodeId, Rng};
 use plan::{FromValue, Item, Table, ValueError, nearest};
 use std::collections::BTreeMap;
@@ -187,18 +188,19 @@ impl fmt::Display for FaultTarget {
 }
 
 impl FromStr for FaultTarget {
-    type Err = String;
+    type Err = Problem;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, Problem> {
         if let Some((_, target)) = NAMED.iter().find(|(name, _)| *name == text) {
             return Ok(target.clone());
         }
         text.parse().map(FaultTarget::Node).map_err(|_| {
             let names: Vec<&str> = NAMED.iter().map(|(name, _)| *name).collect();
-            match nearest(text, names.iter().copied()) {
-                Some(near) => format!("there is no target `{text}`; did you mean `{near}`?"),
-                None => format!("there is no target `{text}`; known: a node like `n1`, {}", names.join(", ")),
-            }
+            let hint = match nearest(text, names.iter().copied()) {
+                Some(near) => format!("did you mean `{near}`?"),
+                None => format!("known: a node like `n1`, {}", names.join(", ")),
+            };
+            Problem::new(format!("there is no target `{text}`"), hint)
         })
     }
 }
@@ -210,10 +212,7 @@ impl FromValue for FaultTarget {
 
     fn from_value(item: &Item) -> Result<Self, ValueError> {
         let text = item.as_str().ok_or_else(|| ValueError::kind::<Self>(item))?;
-        text.parse().map_err(|reason: String| {
-            let (message, help) = reason.split_once("; ").unwrap_or((&reason, ""));
-            ValueError::new(item, message, help)
-        })
+        text.parse().map_err(|problem| ValueError::from_problem(item, problem))
     }
 
     fn literal(&self) -> String {

@@ -189,7 +189,7 @@ impl JsonlReader {
                     line.error = parse_name(scanner, field, &mut self.errors, find)?;
                 }
                 9 => line.due = natural(scanner, field)?,
-                10 => line.node = parse_name(scanner, field, &mut self.nodes, str::parse)?,
+                10 => line.node = parse_name(scanner, field, &mut self.nodes, |name| Ok(name.parse()?))?,
                 11 => line.phase = parse_name(scanner, field, &mut self.phases, one_of(Phase::ALL, Phase::name))?,
                 12 => line.size = natural(scanner, field)?,
                 _ => drop(scanner.scalar()?),

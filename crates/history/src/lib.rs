@@ -64,6 +64,7 @@ pub mod verdicts;
 pub use admin::{AdminAction, AdminOperation};
 pub use datum::Datum;
 pub use error::{OpenError, TextError};
+pub use error_response::ERROR_CODE;
 pub use excerpt::excerpt;
 pub use history::{Columns, History, Origin};
 pub use incident::Incident;

@@ -222,6 +222,8 @@ impl EventsBuilder {
                     self.events.arena.string(&format!("{error}: {}", reason.error_message().unwrap_or_default()));
                     if let Some((status, response)) = reason.error_response() {
                         end.extra = self.response(status, response)?;
+                    } else if let Some(code) = reason.error_code() {
+                        end.extra = self.error_code(code)?;
                     }
                 }
                 None => self.events.arena.word(error.name()),
@@ -294,6 +296,17 @@ impl EventsBuilder {
         arena.integer(status.into());
         arena.push_name(response_name);
         arena.string(response);
+        arena.close(open, true);
+        Ok(mark)
+    }
+
+    fn error_code(&mut self, code: &str) -> Result<ArenaPos, OpenError> {
+        let mark = self.mark()?;
+        let arena = &mut self.events.arena;
+        let name = arena.symbol(error_response::ERROR_CODE);
+        let open = arena.open();
+        arena.push_name(name);
+        arena.string(code);
         arena.close(open, true);
         Ok(mark)
     }

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use base64::Engine;
+use plan::secret::names_credential;
 use plan::secret::{Secrets, random_words};
 use regex::{Captures, Regex};
 
@@ -53,19 +54,9 @@ static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
     .expect("a valid pattern")
 });
 
-/// Whether a field of this name holds a credential itself. One that only describes it, such as `token_type`, needs no
-/// variable.
-pub(crate) fn is_secret(name: &str) -> bool {
-    const METADATA: &str = "type tokens url uri method length name label postman-token";
-    let lower = name.to_lowercase();
-    // A header like `X-Shop-Key` may be no credential, but a needless variable costs less than a leak.
-    let may_be_key = lower.ends_with("-key") && !lower.contains("idempotency");
-    (plan::secret::is_secret_name(name) || may_be_key) && !METADATA.split(' ').any(|ending| lower.ends_with(ending))
-}
-
 /// Whether a field has a credential written out. A short `key` is that of a store.
 fn holds_credential(name: &str, value: &str) -> bool {
-    (is_secret(name) || (name == "key" && is_key(value))) && is_literal(value)
+    (names_credential(name) || (name == "key" && is_key(value))) && is_literal(value)
 }
 
 /// Whether a value looks like an API key.
@@ -140,7 +131,7 @@ impl Credentials {
         let placeholder = format!("{{env.{variable}}}");
         // A manual may give a name like `api_token` as the value.
         let is_name =
-            value.contains('_') && value.chars().all(|c| c.is_ascii_lowercase() || c == '_') && is_secret(value);
+            value.contains('_') && value.chars().all(|c| c.is_ascii_lowercase() || c == '_') && names_credential(value);
         if is_distinctive(value) && !name.contains(value) && !is_name {
             [value, &literal(value)].iter().for_each(|spelling| self.secrets.add(spelling, &placeholder));
         }
@@ -229,7 +220,7 @@ impl Credentials {
                 && !has_placeholder(token)
         }) {
             *value = format!("{scheme} {}", self.variable("token", token.trim(), line));
-        } else if is_secret(name) && has_placeholder(value) {
+        } else if names_credential(name) && has_placeholder(value) {
             let word = |word: &str| {
                 let key = word.trim_end_matches([' ', ':', '=', ',']);
                 if is_key(key) { self.variable(name, key, line) + &word[key.len()..] } else { word.into() }
@@ -250,7 +241,7 @@ impl Credentials {
         let text = PARAMETER.replace_all(text, |found: &Captures<'_>| {
             let (whole, [prefix, name, value]) = found.extract();
             let name = decode(name);
-            match (is_secret(&name) || (name == "key" && value.len() >= 16)) && is_literal(value) {
+            match (names_credential(&name) || (name == "key" && value.len() >= 16)) && is_literal(value) {
                 true => format!("{prefix}{}", self.variable(&name, &decode(value), line)),
                 false if value.starts_with("%7B") => {
                     let json = outside_placeholders(value, decode);
@@ -313,7 +304,7 @@ impl Credentials {
             let replace = |found: &Captures<'_>| {
                 let name = found[2].rsplit(':').next().unwrap_or_default();
                 let value = &found[3];
-                if !is_secret(name) || !is_literal(value) {
+                if !names_credential(name) || !is_literal(value) {
                     return found[0].to_string();
                 }
                 let value = if found[1].starts_with('<') {
@@ -327,7 +318,11 @@ impl Credentials {
         }
         let replace = |found: &Captures<'_>| {
             let (whole, [prefix, name, items]) = found.extract();
-            if is_secret(name) { format!("{prefix}{}", self.list_items(name, items, line)) } else { whole.into() }
+            if names_credential(name) {
+                format!("{prefix}{}", self.list_items(name, items, line))
+            } else {
+                whole.into()
+            }
         };
         NAMED_LIST.replace_all(&text, replace).into_owned()
     }

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
+use base::escape::printable_line;
+
 use crate::ImportedPlan;
 use crate::credentials::{Credentials, EnvVariable};
-use crate::notes::{Notes, printable};
+use crate::notes::Notes;
 use crate::request::{HttpRequest, Pairs, header_lines, unpack_calls};
 use crate::toml::{Edit, Settings, Value, key};
 
@@ -142,18 +144,19 @@ impl Draft {
         }
         let mut notes = self.notes.0.clone();
         for note in &mut notes {
-            note.message = printable(&redact(&note.message));
+            note.message = printable_line(&redact(&note.message));
             note.counts_entries = self.counts_entries;
         }
         notes.sort_by_key(|note| (note.kind, note.lines[0]));
         let unit = if self.counts_entries { "entry" } else { "line" };
         let used = self.credentials.variables.iter().filter(|it| written.contains(&*it.name));
-        let about = |it: &EnvVariable| (it.name.clone(), format!("`{}` of {unit} {}", printable(&it.field), it.line));
+        let about =
+            |it: &EnvVariable| (it.name.clone(), format!("`{}` of {unit} {}", printable_line(&it.field), it.line));
         let variables: Pairs = used.map(about).collect();
-        let mut text = format!("# Imported from {}.\n", printable(file_name));
+        let mut text = format!("# Imported from {}.\n", printable_line(file_name));
         notes.iter().for_each(|note| _ = writeln!(text, "# {note}"));
         variables.iter().for_each(|(name, about)| _ = writeln!(text, "# set the variable {name}: {about}"));
-        let origins = origins.iter().map(|origin| printable(&redact(origin))).collect();
+        let origins = origins.iter().map(|origin| printable_line(&redact(origin))).collect();
         ImportedPlan { text: text + "\n" + &sections, requests: count, origins, notes, variables }
     }
 
@@ -239,7 +242,7 @@ pub(crate) type NameCounts = BTreeMap<String, usize>;
 
 pub(crate) fn unique_name(name: &str, names: &mut NameCounts) -> String {
     // Names are often the request, whose query may have credentials.
-    let name = printable(name).split(['?', ';']).next().unwrap_or_default().trim().to_string();
+    let name = printable_line(name).split(['?', ';']).next().unwrap_or_default().trim().to_string();
     let count = names.entry(name.clone()).and_modify(|count| *count += 1).or_insert(1);
     if *count > 1 && !name.is_empty() { format!("{name} ({count})") } else { name }
 }

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use base::escape::printable_line;
+
 /// How a part of the input differs from the plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NoteKind {
@@ -85,7 +87,7 @@ pub struct ImportError {
 
 impl ImportError {
     pub(crate) fn new(line: usize, message: impl AsRef<str>, help: impl AsRef<str>) -> ImportError {
-        ImportError { line, message: printable(message.as_ref()), help: printable(help.as_ref()) }
+        ImportError { line, message: printable_line(message.as_ref()), help: printable_line(help.as_ref()) }
     }
 
     /// The error for an input of more than `limit` bytes.
@@ -101,11 +103,6 @@ impl fmt::Display for ImportError {
 }
 
 impl std::error::Error for ImportError {}
-
-/// The text on one line, safe for a terminal and for a comment.
-pub(crate) fn printable(text: &str) -> String {
-    text.replace(char::is_control, " ")
-}
 
 /// Finds the line of a byte offset.
 pub(crate) struct LineIndex(Vec<usize>);

@@ -35,7 +35,7 @@ mod yaml;
 pub use bundle::{FileBundle, ReferredFile};
 pub use creations::{ProposedCreation, ProposedItem, RouteMap};
 pub use endpoints::{ApiDescription, Endpoint, InputField, ResponseLink, describe};
-pub use names::{free_text_rank, has_word, is_id, words};
+pub use names::{free_text_rank, has_word};
 pub use sections::{WorkloadDraft, draft_workload};
 pub use token_flows::TokenFlow;
 

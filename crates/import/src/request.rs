@@ -7,9 +7,9 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use plan::escape::{BodyFormat, Escape};
+use plan::secret::names_credential;
 use plan::template::{DoubledBraces, Template};
 
-use crate::credentials::is_secret;
 use crate::notes::Notes;
 use crate::toml::{Settings, Value};
 
@@ -108,7 +108,7 @@ impl Body {
             pair.chars().all(|c| c.is_ascii_alphanumeric() || "-_.~*+%{}".contains(c))
         });
         let fields = text.split('&').map(field).collect::<Option<Pairs>>();
-        let fields = fields.filter(|fields| is_encoded || fields.iter().any(|(name, _)| is_secret(name)));
+        let fields = fields.filter(|fields| is_encoded || fields.iter().any(|(name, _)| names_credential(name)));
         fields.map_or_else(|| Body::Text(text.into()), Body::Form)
     }
 }

@@ -18,7 +18,7 @@ mod typed;
 
 pub use mask::{maskable_words, masked, masked_word, of_same_form, replace_random_words};
 pub(crate) use names::kind_of;
-pub use names::{is_id, may_have_values, names_account, names_choice, names_person, noun};
+pub use names::{may_have_values, names_account, names_choice, names_person, noun};
 pub use parts::{
     MAX_NESTING, PartEncoding, ValueContext, ValuePart, bare_path, base64_decoded, is_separator, parts, path_shape,
     percent_decoded, query_parts, url_parts, without_origin,

@@ -16,7 +16,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use base::NodeId;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, socketpair};
@@ -164,8 +164,5 @@ fn kill(mut child: Child) {
     }
     let _ = child.kill();
     // On a hung file system it may survive SIGKILL, so the wait is bounded.
-    let began = Instant::now();
-    while matches!(child.try_wait(), Ok(None)) && began.elapsed() < KILL_TIMEOUT {
-        std::thread::sleep(Duration::from_micros(200));
-    }
+    sut::ends_within(&mut child, KILL_TIMEOUT);
 }

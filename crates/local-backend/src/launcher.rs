@@ -6,7 +6,7 @@ use base::{NodeId, Time};
 use runner::Stop;
 use runner::logs::NodeExit;
 use runner::startup::{NodeLauncher, NotReady, write_files};
-use sut::{ProbeError, ReadinessProbe, RunError, System};
+use sut::{ReadinessProbe, RunError, System};
 use testbed::Exit;
 
 use crate::deploy::DeployedSystem;
@@ -61,7 +61,7 @@ impl NodeLauncher for LocalLauncher<'_> {
             Some(probe) => probe.run_within(self.system.info().start_timeout),
             None => self.system.deployment.poll_ready(node, &self.deployed.site),
         };
-        Ok(result.map_err(not_ready))
+        Ok(result.map_err(NotReady::from))
     }
 
     /// Another node whose main process has exited may still serve from a background process.
@@ -120,12 +120,6 @@ impl LocalLauncher<'_> {
             self.sleep(Duration::from_millis(10))?;
         }
     }
-}
-
-/// Converts a probe error into the runner's type.
-pub fn not_ready(error: ProbeError) -> NotReady {
-    let code = if let ProbeError::Exit { status, .. } = &error { status.code() } else { None };
-    NotReady::new(error.to_string(), code)
 }
 
 /// A hint for exit codes that have a special meaning in the shell.

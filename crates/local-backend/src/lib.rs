@@ -47,7 +47,7 @@ mod stages;
 mod support;
 mod usage;
 
-pub use launcher::{exit_hint, node_exit, not_ready};
+pub use launcher::{exit_hint, node_exit};
 pub use load_agents::{AGENT_KIND, serve_as_agent};
 pub use nodes::{
     ClientPlacement, DelayedLogs, DnsControl, FlowControl, HealthChecks, HostProcesses, LimitControl, LinkTraffic,

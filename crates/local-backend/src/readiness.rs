@@ -22,7 +22,7 @@ impl PendingReadiness {
         let thread = base::thread::spawn(move || {
             // If entering fails, the probe fails too and reports that.
             let _ = clients.enter();
-            system.deployment.poll_ready(node, &site).map_err(crate::launcher::not_ready)
+            system.deployment.poll_ready(node, &site).map_err(NotReady::from)
         });
         PendingReadiness { node, thread }
     }

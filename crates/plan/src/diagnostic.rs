@@ -28,6 +28,19 @@ pub struct Diagnostic {
     pub help: String,
     /// Its location in the plan.
     pub place: Location,
+    /// Set if the error is about a setting or section that no reader knows.
+    pub unknown_key: Option<UnknownKey>,
+}
+
+/// A key of a plan that no reader knows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnknownKey {
+    /// The path of its section.
+    pub section: String,
+    /// The key itself.
+    pub key: String,
+    /// Whether the help points to another section, which has such a key.
+    pub is_known_elsewhere: bool,
 }
 
 /// A span within one line of a plan, or of a `--set` argument.
@@ -56,9 +69,9 @@ impl Diagnostic {
     /// Values from the plan are quoted in messages: they are cut and made printable like the
     /// excerpt.
     pub(crate) fn new(severity: Severity, place: Location, message: &str, help: &str) -> Self {
-        let message = printable_excerpt(message, MAX_MESSAGE_CHARS);
-        let help = printable_excerpt(help, MAX_MESSAGE_CHARS);
-        Diagnostic { severity, message, help, place }
+        let message = cut_for_redaction(message, MAX_MESSAGE_CHARS);
+        let help = cut_for_redaction(help, MAX_MESSAGE_CHARS);
+        Diagnostic { severity, message, help, place, unknown_key: None }
     }
 }
 
@@ -130,7 +143,7 @@ impl Location {
             file: file.to_owned(),
             line: text[..line_start].matches('\n').count() + 1,
             column,
-            excerpt: printable_excerpt(text[line_start..line_end].trim_end_matches('\r'), excerpt_chars),
+            excerpt: cut_for_redaction(text[line_start..line_end].trim_end_matches('\r'), excerpt_chars),
             width,
         }
     }
@@ -142,18 +155,10 @@ const MAX_EXCERPT_CHARS: usize = 160;
 /// A longer message is cut.
 const MAX_MESSAGE_CHARS: usize = 600;
 
-/// The printable text, cut after `max_chars`. The `...` lets redaction find a secret that was cut.
-fn printable_excerpt(text: &str, max_chars: usize) -> String {
-    base::text::shortened(text, max_chars).chars().map(printable).collect()
-}
-
-/// Keeps a plan from writing control sequences to the terminal; one character stays one column.
-fn printable(c: char) -> char {
-    match c {
-        '\t' | '\n' => ' ',
-        c if c.is_control() => '\u{fffd}',
-        c => c,
-    }
+/// The printable text, cut after `max_chars`. Its secrets may not be known yet, so the `...` lets redaction find one
+/// that was cut.
+fn cut_for_redaction(text: &str, max_chars: usize) -> String {
+    base::escape::printable_line(&base::text::shortened(text, max_chars))
 }
 
 /// The nearest character boundary at or before `at`.

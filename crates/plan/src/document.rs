@@ -2,7 +2,7 @@
 //! sections use. From that it reports unknown settings, together with all other errors.
 
 use crate::cascade::{self, ErrorSubject, PendingDiagnostic, SectionRelations};
-use crate::diagnostic::{Diagnostic, Diagnostics, Location, Severity};
+use crate::diagnostic::{Diagnostic, Diagnostics, Location, Severity, UnknownKey};
 use crate::effective::EffectivePlan;
 use crate::environment::Environment;
 use crate::inherit::KIND_KEYS;
@@ -10,6 +10,7 @@ use crate::secret::Secrets;
 use crate::suggest::{nearest, quoted_list};
 use crate::table::Table;
 use crate::tree::{self, Entry, Item, Span, TableNode, Value};
+use base::Problem;
 use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
 use toml::de::{DeTable, DeValue};
@@ -30,7 +31,7 @@ pub struct Document {
     relations: RefCell<SectionRelations>,
     reports: RefCell<Vec<PendingDiagnostic>>,
     /// The contents of the files that settings refer to, by setting path.
-    pub(crate) attached: BTreeMap<String, Result<String, String>>,
+    pub(crate) attached: BTreeMap<String, Result<String, Problem>>,
     pub(crate) environment: Environment,
     pub(crate) secrets: RefCell<Secrets>,
 }
@@ -146,8 +147,8 @@ impl Document {
 
     /// Attaches the content (or read error) of the file that the setting at `path` names, so that
     /// readers need no I/O.
-    pub fn attach(&mut self, path: &str, content: Result<String, String>) {
-        self.attached.insert(path.to_string(), content);
+    pub fn attach(&mut self, path: &str, content: Result<String, impl Into<Problem>>) {
+        self.attached.insert(path.to_string(), content.map_err(Into::into));
     }
 
     /// Calls `edit` for every string, with the path of its setting (`faults.at[0].bin`) and the
@@ -447,11 +448,13 @@ impl Document {
         let source = &self.sources[entry.key_span.source];
         let location = Location::new(&source.name, &source.text, entry.key_span.start, entry.key_span.end);
         let message = format!("unknown {what} `{}`{in_section}", entry.key);
+        let is_known_elsewhere = suggestion.is_none() && elsewhere().is_some();
+        let unknown_key = Some(UnknownKey { section: path.to_owned(), key: entry.key.clone(), is_known_elsewhere });
         let meant = suggestion.map(|name| join(path, name));
         let about = ErrorSubject::Unknown { path: join(path, &entry.key), table: path.to_owned(), meant, is_section };
         PendingDiagnostic {
             span: entry.key_span,
-            diagnostic: Diagnostic::new(Severity::Error, location, &message, &help),
+            diagnostic: Diagnostic { unknown_key, ..Diagnostic::new(Severity::Error, location, &message, &help) },
             about,
         }
     }

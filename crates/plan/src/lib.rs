@@ -45,7 +45,7 @@ mod tree;
 mod value;
 
 pub use credentials::OverrideSecrets;
-pub use diagnostic::{Diagnostic, Diagnostics, Location, Severity};
+pub use diagnostic::{Diagnostic, Diagnostics, Location, Severity, UnknownKey};
 pub use document::Document;
 pub use effective::EffectivePlan;
 pub use suggest::{did_you_mean, nearest};

@@ -32,8 +32,8 @@ pub(crate) mod variables;
 
 pub use fields::{is_secret_field, redact_fields, redact_response, register_fields, replace_fields};
 use index::{MIN_BYTES, MIN_BYTES_INSIDE_WORD, SecretIndex};
-pub use names::is_secret_name;
-pub use output::{redact_file, redact_output, write_file};
+pub use names::{is_secret_name, names_credential};
+pub use output::{printable_excerpt, redact_file, redact_output, write_file};
 pub use random::random_words;
 pub use registry::{
     any_declared, any_registered, credentials_in, hidden_credentials, redact, register, register_token,

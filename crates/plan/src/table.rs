@@ -1,6 +1,8 @@
 //! Reads the settings of one section of a plan. Every look-up declares its key as known, and errors
 //! are collected in the [`Document`] instead of being returned.
 
+use base::Problem;
+
 use crate::cascade::ErrorSubject;
 use crate::diagnostic::Severity;
 use crate::document::{Document, KeyRole, element, join};
@@ -106,15 +108,15 @@ impl<'d> Table<'d> {
 
     /// The content of the file that this setting names, or why it cannot be read; `None` if no file
     /// was [attached](Document::attach).
-    pub fn attached(&self, key: &str) -> Option<Result<&'d str, &'d str>> {
+    pub fn attached(&self, key: &str) -> Option<Result<&'d str, Problem>> {
         let content = self.document.attached.get(&join(&self.path, key))?;
-        Some(content.as_deref().map_err(String::as_str))
+        Some(content.as_deref().map_err(Problem::clone))
     }
 
     /// Like [`attached`](Table::attached), for one of a list of files.
-    pub fn attached_element(&self, key: &str, index: usize) -> Option<Result<&'d str, &'d str>> {
+    pub fn attached_element(&self, key: &str, index: usize) -> Option<Result<&'d str, Problem>> {
         let content = self.document.attached.get(&format!("{}[{index}]", join(&self.path, key)))?;
-        Some(content.as_deref().map_err(String::as_str))
+        Some(content.as_deref().map_err(Problem::clone))
     }
 
     /// The value, or the default, which then becomes part of the effective plan.
@@ -275,6 +277,11 @@ impl<'d> Table<'d> {
     pub fn error(&self, key: &str, message: impl Into<String>, help: impl Into<String>) {
         let about = ErrorSubject::Constraint(self.path.clone());
         self.report(Severity::Error, about, self.value_span(key), message.into(), help.into());
+    }
+
+    /// As [`Table::error`], with the message and the hint of a problem.
+    pub fn problem(&self, key: &str, problem: Problem) {
+        self.error(key, problem.message, problem.hint);
     }
 
     /// As [`Table::error`], for a valid setting that is probably a mistake.

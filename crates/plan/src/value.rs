@@ -3,7 +3,7 @@
 
 use crate::toml_text::string;
 use crate::tree::{Item, Span, Value};
-use base::{NodeId, units};
+use base::{NodeId, Problem, units};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -29,6 +29,11 @@ impl ValueError {
     /// An error for an unusable value of the right type. `help` says what to write instead.
     pub fn new(item: &Item, message: impl Into<String>, help: impl Into<String>) -> Self {
         ValueError { message: message.into(), help: help.into(), span: Some(item.span) }
+    }
+
+    /// An error for a value that a parser has refused.
+    pub fn from_problem(item: &Item, problem: Problem) -> Self {
+        ValueError::new(item, problem.message, problem.hint)
     }
 
     /// An error for a value of the wrong type.
@@ -224,9 +229,7 @@ impl FromValue for Share {
             _ => return quantity::<Self, _>(item, "%", units::parse_share).map(Share),
         };
         let hint = format!("write it like `\"{text}%\"`, or as a part of 1");
-        units::parse_share(text)
-            .map(Share)
-            .map_err(|reason| ValueError { help: hint, ..error_with_hint(item, &reason) })
+        units::parse_share(text).map(Share).map_err(|problem| ValueError::new(item, problem.message, hint))
     }
 
     /// In per cent where that gives the same number.
@@ -281,7 +284,7 @@ impl FromValue for NodeId {
 
     fn from_value(item: &Item) -> Result<Self, ValueError> {
         let text = item.as_str().ok_or_else(|| ValueError::kind::<Self>(item))?;
-        text.parse().map_err(|reason: String| error_with_hint(item, &reason))
+        text.parse().map_err(|problem| ValueError::from_problem(item, problem))
     }
 
     fn literal(&self) -> String {
@@ -336,10 +339,10 @@ impl<T: FromValue> FromValue for BTreeMap<String, T> {
 fn quantity<T: FromValue, V>(
     item: &Item,
     unit: &str,
-    parse: impl Fn(&str) -> Result<V, String>,
+    parse: impl Fn(&str) -> Result<V, Problem>,
 ) -> Result<V, ValueError> {
     match &item.value {
-        Value::Text(text) => parse(text).map_err(|reason| error_with_hint(item, &reason)),
+        Value::Text(text) => parse(text).map_err(|problem| ValueError::from_problem(item, problem)),
         Value::Integer { written, .. } | Value::Float { written, .. } => {
             let message = format!("`{written}` has no unit");
             Err(ValueError::new(item, message, format!("write it in quotes, like `\"{written}{unit}\"`")))
@@ -353,26 +356,17 @@ fn out_of_range(item: &Item, written: &str, negative: bool, max: impl std::fmt::
     ValueError::new(item, format!("`{written}` {message}"), format!("take a whole number up to {max}"))
 }
 
-/// Splits an error of [`base::units`] at its semicolon into message and hint.
-fn error_with_hint(item: &Item, reason: &str) -> ValueError {
-    let (message, help) = reason.split_once("; ").unwrap_or((reason, ""));
-    ValueError::new(item, message, help)
-}
-
-fn parse_range(text: &str) -> Result<DurationRange, String> {
+fn parse_range(text: &str) -> Result<DurationRange, Problem> {
     let Some((min, max)) = text.split_once("..") else {
         return units::parse_duration(text).map(|fixed| DurationRange { min: fixed, max: fixed });
     };
-    let with_range_hint = |reason: String| match reason.split_once("; ") {
-        Some((message, _)) => format!("{message}; write a range like `1s..3s`"),
-        None => reason,
-    };
+    let with_range_hint = |problem: Problem| Problem::new(problem.message, "write a range like `1s..3s`");
     let range = DurationRange {
         min: units::parse_duration(min).map_err(with_range_hint)?,
         max: units::parse_duration(max).map_err(with_range_hint)?,
     };
     if range.min > range.max {
-        Err(format!("`{text}` ends before it begins; write the shorter one first"))
+        Err(Problem::new(format!("`{text}` ends before it begins"), "write the shorter one first"))
     } else {
         Ok(range)
     }

@@ -1,6 +1,7 @@
 //! The results of load agents: latency by agent and by region, their clocks, and the load that is
 //! missing because an agent was lost.
 
+use base::escape::printable_line;
 use base::units::{show_count, show_duration};
 use serde::{Deserialize, Serialize};
 
@@ -87,7 +88,7 @@ impl AgentsReport {
     /// The cells of a row for each agent, and then for each region.
     pub fn rows(&self) -> Vec<Vec<String>> {
         let row = |name: String, load: &LoadPart, clock: [String; 2]| {
-            let counts = [show::printable(&name), show_count(load.operations), show_count(load.answered)];
+            let counts = [printable_line(&name), show_count(load.operations), show_count(load.answered)];
             let LatencyUs { p50, p99, p999, max, .. } = load.latency_us;
             counts.into_iter().chain([p50, p99, p999, max].map(show::micros)).chain(clock).collect()
         };
@@ -111,7 +112,7 @@ impl AgentsReport {
             let writes = writes.map(|count| format!("; {} possible writes count as unknown", show_count(count)));
             let name = &agent.load.name;
             let at = show::instant(loss.at);
-            let cause = show::printable(&loss.cause);
+            let cause = printable_line(&loss.cause);
             let missing =
                 format!("1/{} of the load is missing for {}", self.agents.len(), duration(loss.missing_seconds));
             let details = count.unwrap_or_default() + &writes.unwrap_or_default();

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use base::draw::{Markup, markup};
+use base::escape::printable_line;
 
 mod run;
 
@@ -81,7 +82,7 @@ impl TestSuite {
         }
         let mut used = BTreeSet::new();
         for test in tests {
-            let base = crate::show::printable(&test.name);
+            let base = printable_line(&test.name);
             let mut name = base.clone();
             let mut copy = 1;
             while !used.insert(name.clone()) {

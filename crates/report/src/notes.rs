@@ -22,6 +22,8 @@ pub enum NoteKind {
     Event,
     /// A count or a measurement.
     Figure,
+    /// Requests have waited for a free client. That time counts for the objectives.
+    TooFewClients,
     /// An access that the sandbox has denied.
     Denial,
     /// Metrics, calls or coverage that could not be collected.
@@ -56,6 +58,7 @@ impl NoteKind {
             | NoteKind::Repeatability
             | NoteKind::Event
             | NoteKind::Figure
+            | NoteKind::TooFewClients
             | NoteKind::Denial
             | NoteKind::MissingDiagnostics
             | NoteKind::Exemption
@@ -112,6 +115,9 @@ impl RunResults {
     /// Adds notes. Those that are not harmless become failed checks, or entries of what was not tested.
     pub fn add_notes(&mut self, notes: impl IntoIterator<Item = Note>) {
         for Note { kind, text, subject } in notes {
+            if kind == NoteKind::TooFewClients {
+                self.load.too_few_clients = Some(text.clone());
+            }
             match kind.effect() {
                 NoteEffect::Harmless => self.notes.push(text),
                 NoteEffect::Untested(kind) => self.scope.untested.add(Untested::new(kind, subject, text)),

@@ -1,8 +1,9 @@
 //! The requests to blame for a finding, and their sequence diagram as data and as text.
 
+use base::escape::printable_line;
 use serde::{Deserialize, Serialize};
 
-use crate::show::{printable, wrap};
+use crate::show::wrap;
 use crate::{Finding, FindingKind, RunResults};
 
 /// The columns between two lanes hold at least a short arrow.
@@ -92,7 +93,7 @@ impl SequenceDiagram {
         let mut columns = Vec::new();
         for lane in &self.lanes {
             columns.push(names.chars().count());
-            names += &format!("{:MIN_LANE_COLUMNS$}", printable(lane) + "  ");
+            names += &format!("{:MIN_LANE_COLUMNS$}", printable_line(lane) + "  ");
         }
         let time_width = self.rows.iter().map(|row| row.time().len()).max().unwrap_or(0);
         let margin = " ".repeat(time_width + 4);

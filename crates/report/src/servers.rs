@@ -1,5 +1,6 @@
 //! The results of each server.
 
+use base::escape::printable_line;
 use base::units::show_count;
 use serde::{Deserialize, Serialize};
 
@@ -33,6 +34,6 @@ impl ServerResults {
     pub fn row(&self) -> Vec<String> {
         let invoked = self.operations.total();
         let counts = [invoked, invoked.saturating_sub(self.operations.answered), self.unexpected].map(show_count);
-        [show::printable(&self.name)].into_iter().chain(counts).chain(show::percentiles(&self.latency_us)).collect()
+        [printable_line(&self.name)].into_iter().chain(counts).chain(show::percentiles(&self.latency_us)).collect()
     }
 }

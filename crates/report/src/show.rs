@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use base::escape::printable_line;
 use base::units::{show_count, show_duration};
 
 use crate::results::{
@@ -13,12 +14,6 @@ use crate::results::{
 pub fn capitalize(text: &str) -> String {
     let mut chars = text.chars();
     chars.next().into_iter().flat_map(char::to_uppercase).collect::<String>() + chars.as_str()
-}
-
-/// Replaces the characters of untrusted text that could control a terminal. Lines are joined.
-pub(crate) fn printable(text: &str) -> String {
-    let line = Vec::from_iter(text.lines()).join(" ");
-    line.replace('\t', "  ").chars().map(base::escape::printable).collect()
 }
 
 pub(crate) const STEP_COLUMNS: [&str; 9] =
@@ -242,7 +237,7 @@ pub(crate) fn shared(fault: &Fault) -> String {
 /// Printable lines of at most `width` characters, unless a word is longer.
 pub fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
-    for word in printable(text).split_whitespace() {
+    for word in printable_line(text).split_whitespace() {
         match lines.last_mut() {
             Some(line) if line.chars().count() + word.chars().count() < width => line.extend([" ", word]),
             _ => lines.push(word.into()),

@@ -1,9 +1,10 @@
 //! What the first screen of a report says about a failure: which request, which wrong answer and
 //! which fault, in the user's own names. The runner writes it; every output shows the same.
 
+use base::escape::printable_line;
 use serde::{Deserialize, Serialize};
 
-use crate::show::{capitalize, printable};
+use crate::show::capitalize;
 use crate::{EvidenceKind, EvidenceLine, Finding, FindingCategory, FindingKind, RunResults, SequenceDiagram, Verdict};
 
 const MAX_QUOTES: usize = 3;
@@ -30,7 +31,7 @@ impl RunResults {
             Some(summary) => format!("{} {}", summary.symptom, summary.circumstances),
             None => format!("{}.", capitalize(&finding.sentence())),
         };
-        printable(&text)
+        printable_line(&text)
     }
 
     /// The failure that a report begins with. `None` unless the run failed and has a summary.

@@ -1,12 +1,13 @@
 //! Renders the terminal summary at the end of a run: the verdict, what happened, the reasons, the
 //! metrics, and commands to continue with.
 
+use base::escape::printable_line;
 use base::units::show_count;
 
 use crate::results::{
     ErrorCount, Gap, LatencyUs, LoadSummary, Objective, ObjectiveStatus, RunResults, Severity, Verdict,
 };
-use crate::show::{self, printable};
+use crate::show::{self};
 use crate::stress::Stress;
 use crate::{Command, SequenceDiagram};
 
@@ -70,7 +71,7 @@ fn verdict(page: &mut Page, results: &RunResults) {
     parts.dedup();
     for part in parts.into_iter().filter(|part| !part.is_empty()) {
         line.push_str(&page.paint(DIM, " · "));
-        line.push_str(&printable(part));
+        line.push_str(&printable_line(part));
     }
     line.push_str(&page.paint(DIM, &format!(" · seed {}", results.seed)));
     page.line(&line);
@@ -101,7 +102,7 @@ fn reasons(page: &mut Page, results: &RunResults) {
     lines.chain(show::errors(&results.load)).for_each(|reason| page.wrapped(2, &reason));
     for line in results.scope.untested.closing_lines() {
         // A setting must stay on one line, so that it can be copied.
-        if line.starts_with(' ') { page.line(&format!("  {}", printable(&line))) } else { page.wrapped(2, &line) }
+        if line.starts_with(' ') { page.line(&format!("  {}", printable_line(&line))) } else { page.wrapped(2, &line) }
     }
 }
 
@@ -262,7 +263,7 @@ fn problems(page: &mut Page, results: &RunResults) {
     for (_, finding) in shown.clone() {
         let colour = if finding.severity == Severity::Minor { YELLOW } else { RED };
         let severity = page.paint(colour, finding.severity.name());
-        page.line(&format!("  {severity}  {}", printable(&finding.title())));
+        page.line(&format!("  {severity}  {}", printable_line(&finding.title())));
         finding.evidence.iter().for_each(|line| page.wrapped(4, &line.to_string()));
     }
     let hidden = count - shown.count();
@@ -306,7 +307,7 @@ fn notes(page: &mut Page, results: &RunResults) {
 fn ending(page: &mut Page, results: &RunResults) {
     page.blank();
     if !results.info.folder.is_empty() {
-        page.line(&format!("  report  {}/report.html", printable(&results.info.folder)));
+        page.line(&format!("  report  {}/report.html", printable_line(&results.info.folder)));
     }
     results.reproduction.repeat.iter().for_each(|command| page.command(command));
 }
@@ -355,8 +356,8 @@ impl Page {
     }
 
     fn command(&mut self, command: &Command) {
-        let what = self.paint(DIM, &format!("# {}", printable(&command.what)));
-        self.line(&format!("  $ {}  {what}", printable(&command.command)));
+        let what = self.paint(DIM, &format!("# {}", printable_line(&command.what)));
+        self.line(&format!("  $ {}  {what}", printable_line(&command.command)));
     }
 
     /// Prints a table with padded columns.
@@ -399,7 +400,7 @@ impl Table {
     }
 
     fn row_from<'t>(&mut self, cells: impl IntoIterator<Item = (&'t str, &'static str)>) {
-        self.rows.push(cells.into_iter().map(|(text, colour)| (printable(text), colour)).collect());
+        self.rows.push(cells.into_iter().map(|(text, colour)| (printable_line(text), colour)).collect());
     }
 
     /// A table whose rows are a name and numbers.

@@ -45,7 +45,7 @@ pub mod test_output;
 
 pub use self::plan::{
     AcceptedGaps, AdminStep, ExecutionState, FaultPolicy, OnlineCheck, PhaseSettings, PlannedBackend, PlannedChecks,
-    PlannedLoad, PlannedSchedule, RecoverySettings, RunPlan, UNTESTED_FIELD, UNTRANSLATED_FIELD,
+    PlannedLoad, PlannedSchedule, RecoverySettings, RunOptions, RunPlan, UNTESTED_FIELD, UNTRANSLATED_FIELD,
 };
 pub use backend::fault_support::{Unsupported, leave_out};
 pub use backend::interface::{
@@ -59,7 +59,6 @@ pub use backend::replicas::logs::parse_replica_log_entry;
 pub use backend::snapshot_cache::{CachedSnapshot, SnapshotCache};
 pub use backend::{addresses, fixture, leader, logs, machine, online, startup, tls};
 pub use checking::custom_model::CustomModel;
-pub use checking::evidence::load::TOO_FEW_CLIENTS;
 pub use checking::history_check::HistoryChecker;
 pub use checking::interim_check::InterimCheck;
 pub use checking::{analysis, export, oracles};

@@ -31,11 +31,14 @@ pub(crate) mod build;
 pub(crate) mod call_limits;
 pub(crate) mod items;
 mod memory;
+mod options;
 pub(crate) mod recovery;
 pub(crate) mod step_names;
 pub(crate) mod tap;
 pub(crate) mod tasks;
 pub(crate) mod test_commands;
+
+pub use options::RunOptions;
 
 pub use accepted::{AcceptedGaps, UNTESTED_FIELD, UNTRANSLATED_FIELD};
 pub use admin::AdminStep;
@@ -180,6 +183,8 @@ pub struct ExecutionState {
     pub meter: Option<load::LoadMeter>,
     /// Set for a trial, which replaces the phases.
     pub(crate) tap: Option<Tap>,
+    /// The options of the run's request.
+    pub options: RunOptions,
 }
 
 /// The settings of `[faults]` that apply while the faults are injected and checked.
@@ -238,10 +243,9 @@ impl RunPlan {
         missing.iter().map(|missing| format!("{} is missing; {}", missing.what, missing.hint)).collect()
     }
 
-    /// Whether the calls and the nodes' threads are measured during the load. A search looks for
-    /// failures, so its runs do without unless an objective needs them.
+    /// Whether the calls and the nodes' threads are measured during the load.
     pub fn is_diagnosed(&self) -> bool {
-        let is_wanted = self.checks.wants_diagnosis && !sut::memo::is_run_of_search();
+        let is_wanted = self.checks.wants_diagnosis && self.execution.options.looks_for_bottleneck;
         self.load.is_sent && self.execution.tap.is_none() && (is_wanted || self.limits_calls())
     }
 

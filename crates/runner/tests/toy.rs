@@ -194,6 +194,7 @@ static AMNESIA: FaultKind = FaultKind {
     reveals: "lost writes",
     evidence: "how many keys were forgotten",
     phrase: None,
+    impact: fault::FaultImpact::Other,
     needs: &[],
     options: &[],
     read: |options| Some(Arc::new(Amnesia { restores: options.or("restores", false) })),

@@ -546,7 +546,7 @@ fn perform_all<M: Message>(
             Output::SetTimer { timer, after } => core.set_timer(who, timer, after),
             Output::CancelTimer(timer) => core.cancel_timer(who, timer),
             Output::Busy(span) => core.busy(who, span),
-            Output::Label(text) => trace_line(core, who, &text),
+            Output::Label(text) => core.log_action(who, &text),
             Output::Mark(mark) => core.trace.mark(mark, core.now),
             Output::Halt(reason) => core.halt(who, reason),
         }
@@ -628,13 +628,6 @@ fn round_trip_codec<M: Message>(core: &mut SimCore, from: ParticipantId, message
     message
 }
 
-fn trace_line(core: &mut SimCore, who: ParticipantId, text: &str) {
-    if core.trace.records(Transcript::Story) {
-        let line = format!("{}: {text}", core.name(who));
-        core.trace.log(core.now, line);
-    }
-}
-
 /// Logs a change of role, so that protocols need no label for it.
 #[cold]
 fn log_role(core: &mut SimCore, who: ParticipantId, status: Observation) {
@@ -642,7 +635,7 @@ fn log_role(core: &mut SimCore, who: ParticipantId, status: Observation) {
     if previous.role != status.role && !status.role.is_empty() {
         let from = if previous.role.is_empty() { "boots as" } else { previous.role };
         let arrow = if previous.role.is_empty() { " " } else { " → " };
-        trace_line(core, who, &format!("{from}{arrow}{}, epoch {}", status.role, status.epoch));
+        core.log_action(who, &format!("{from}{arrow}{}, epoch {}", status.role, status.epoch));
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::fmt::Write;
 
-use crate::trace::TranscriptLine;
+use crate::trace::{LineKind, TranscriptLine};
 
 /// The maximum length of a condensed transcript.
 pub const MAX_CONDENSED_LINES: usize = 300;
@@ -15,8 +15,8 @@ pub fn condense(lines: Vec<TranscriptLine>) -> Vec<TranscriptLine> {
     let mut lines = lines.into_iter().peekable();
     while let Some(line) = lines.next() {
         let mut ticks = vec![line];
-        while parse_timer_line(&ticks[0].text).is_some()
-            && let Some(next) = lines.next_if(|next| parse_timer_line(&next.text).is_some())
+        while fired_timer(&ticks[0]).is_some()
+            && let Some(next) = lines.next_if(|next| fired_timer(next).is_some())
         {
             ticks.push(next);
         }
@@ -25,16 +25,16 @@ pub fn condense(lines: Vec<TranscriptLine>) -> Vec<TranscriptLine> {
     shorten(condensed)
 }
 
-/// Parses a "timer fires" line into the participant and the timer.
-fn parse_timer_line(text: &str) -> Option<(&str, &str)> {
-    let (who, timer) = text.strip_suffix(" fires")?.split_once(": timer ")?;
-    (!who.contains(' ') && !timer.contains(' ')).then_some((who, timer))
+/// The participant and its timer.
+fn fired_timer(line: &TranscriptLine) -> Option<(&str, &str)> {
+    let LineKind::Timer { participant, timer } = &line.kind else { return None };
+    Some((participant, timer))
 }
 
 /// Folds consecutive timer lines into one if any timer repeats.
 fn fold(ticks: Vec<TranscriptLine>) -> Vec<TranscriptLine> {
     let mut counts: Vec<(&str, &str, u32)> = Vec::new();
-    for (who, timer) in ticks.iter().filter_map(|line| parse_timer_line(&line.text)) {
+    for (who, timer) in ticks.iter().filter_map(fired_timer) {
         match counts.iter_mut().find(|(name, label, _)| (*name, *label) == (who, timer)) {
             Some((.., count)) => *count += 1,
             None => counts.push((who, timer, 1)),
@@ -48,7 +48,7 @@ fn fold(ticks: Vec<TranscriptLine>) -> Vec<TranscriptLine> {
         let _ = write!(text, "{separator}{who}: timer {timer} fires{times}");
     }
     let _ = write!(text, "; the last at {:.3}", last.at.0 as f64 / 1e6);
-    vec![TranscriptLine { at: first.at, text }]
+    vec![TranscriptLine::new(first.at, text)]
 }
 
 /// Keeps the beginning (the setup) and the end (the failure).
@@ -59,7 +59,7 @@ fn shorten(mut lines: Vec<TranscriptLine>) -> Vec<TranscriptLine> {
     let hidden = lines.len() - MAX_CONDENSED_LINES + 1;
     let first = MAX_CONDENSED_LINES / 4;
     let at = lines[first].at;
-    let gap = TranscriptLine { at, text: format!("... {hidden} lines more ...") };
+    let gap = TranscriptLine::new(at, format!("... {hidden} lines more ..."));
     lines.splice(first..first + hidden, [gap]);
     lines
 }
@@ -72,12 +72,16 @@ mod tests {
     use super::*;
 
     fn lines(texts: &[&str]) -> Vec<TranscriptLine> {
-        (1..).zip(texts).map(|(ms, text)| TranscriptLine { at: Time(ms * 1_000_000), text: text.to_string() }).collect()
+        let line = |(ms, text): (u64, &&str)| match text.strip_prefix("timer of ") {
+            Some(node) => TranscriptLine::from_timer(Time(ms * 1_000_000), node.into(), "0".into()),
+            None => TranscriptLine::new(Time(ms * 1_000_000), text.to_string()),
+        };
+        (1..).zip(texts).map(line).collect()
     }
 
     #[test]
     fn repeated_timers_are_folded_into_one_line() {
-        let tick = |node| format!("n{node}: timer 0 fires");
+        let tick = |node| format!("timer of n{node}");
         let n1 = tick(1);
         let n2 = tick(2);
         let condensed =

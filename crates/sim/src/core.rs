@@ -22,6 +22,7 @@ use crate::network::{Delivery, Links, Network};
 use crate::operations::Operations;
 use crate::queue::{Queue, Ties};
 use crate::sim_fault::SimFault;
+use crate::trace::TranscriptLine;
 use crate::trace::{Trace, Transcript};
 use crate::trigger::LastObservation;
 use crate::world::World;
@@ -549,6 +550,13 @@ impl SimCore {
             self.complete(token, completion);
         } else {
             self.defer(who, DeferredOutput::Complete { after, token, completion });
+        }
+    }
+
+    /// Adds what a participant has done to the transcript.
+    pub(crate) fn log_action(&mut self, who: ParticipantId, action: &str) {
+        if self.trace.records(Transcript::Story) {
+            self.trace.add_line(TranscriptLine::from_action(self.now, &self.name(who).to_string(), action));
         }
     }
 

@@ -304,7 +304,7 @@ impl Operations {
     }
 
     /// The name of an operation's client, by process or by index.
-    fn client_name(&self, token: Token, by_process: bool) -> String {
+    pub(crate) fn client_name(&self, token: Token, by_process: bool) -> String {
         let OperationEntry { operation, client, .. } = &self.all[token.0 as usize];
         if by_process { operation.process.to_string() } else { Address::Client(*client).to_string() }
     }

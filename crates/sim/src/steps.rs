@@ -22,6 +22,7 @@ use crate::choices::Stream;
 use crate::event::{Event, ParticipantId};
 use crate::sim_fault::SimFault;
 use crate::trace::Transcript;
+use crate::trace::TranscriptLine;
 use crate::world::World;
 
 /// One input of a participant, or one fault of a server. Participants are numbered servers first,
@@ -315,7 +316,10 @@ impl StepReplay {
         core.cancel_timer(who, timer);
         core.trace.event(core.now, Event::Timer { who, timer }.words());
         let label = if who.index() < core.servers { self.world.actors.timer(timer) } else { timer.0.to_string() };
-        self.world.log_step(who, &format!("timer {label} fires"));
+        let core = &mut self.world.core;
+        if core.trace.records(Transcript::Kinds) {
+            core.trace.add_line(TranscriptLine::from_timer(core.now, core.name(who).to_string(), label));
+        }
         self.world.fire(who, timer, self.more_inputs);
         true
     }
@@ -453,7 +457,7 @@ impl World {
     /// Logs the events that occur only in step replay.
     fn log_step(&mut self, who: ParticipantId, what: &str) {
         if self.core.trace.records(Transcript::Kinds) {
-            self.log_line(format!("{}: {what}", self.core.name(who)));
+            self.core.log_action(who, what);
         }
     }
 

@@ -46,6 +46,41 @@ pub struct TranscriptLine {
     pub at: Time,
     /// The line's text.
     pub text: String,
+    pub(crate) kind: LineKind,
+}
+
+/// What a line of a transcript reports, for those who condense or draw it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum LineKind {
+    /// A message has arrived.
+    Delivery,
+    /// The client with this name has invoked an operation.
+    Invocation {
+        client: String,
+    },
+    /// A timer has fired in a replay of steps.
+    Timer {
+        participant: String,
+        timer: String,
+    },
+    /// Something else that one participant has done, without the participant's name.
+    Action(String),
+    Other,
+}
+
+impl TranscriptLine {
+    pub(crate) fn new(at: Time, text: String) -> TranscriptLine {
+        TranscriptLine { at, text, kind: LineKind::Other }
+    }
+
+    pub(crate) fn from_action(at: Time, participant: &str, action: &str) -> TranscriptLine {
+        TranscriptLine { at, text: format!("{participant}: {action}"), kind: LineKind::Action(action.into()) }
+    }
+
+    pub(crate) fn from_timer(at: Time, participant: String, timer: String) -> TranscriptLine {
+        let text = format!("{participant}: timer {timer} fires");
+        TranscriptLine { at, text, kind: LineKind::Timer { participant, timer } }
+    }
 }
 
 impl fmt::Display for TranscriptLine {
@@ -108,7 +143,11 @@ impl Trace {
     }
 
     pub(crate) fn log(&mut self, at: Time, text: String) {
-        self.lines.push(TranscriptLine { at, text });
+        self.add_line(TranscriptLine::new(at, text));
+    }
+
+    pub(crate) fn add_line(&mut self, line: TranscriptLine) {
+        self.lines.push(line);
     }
 
     pub(crate) fn take_lines(&mut self) -> Vec<TranscriptLine> {

@@ -19,7 +19,7 @@ use crate::event::{Event, ParticipantId};
 use crate::generator::{ActiveGenerator, Exchange, OperationGenerator};
 use crate::sim_fault::SimFault;
 use crate::steps::{OperationSpec, Step, StepLog, TargetSpec};
-use crate::trace::{Transcript, TranscriptLine};
+use crate::trace::{LineKind, Transcript, TranscriptLine};
 
 /// An admin operation may take this many times as long as a client operation, because servers have
 /// to catch up.
@@ -364,7 +364,9 @@ impl World {
         let token = self.core.operations.record(client, request, action, target, self.core.now);
         if self.core.trace.records(Transcript::Story) {
             let text = self.core.operations.describe_invocation(token, self.core.names_processes);
-            self.log_line(text);
+            let kind =
+                LineKind::Invocation { client: self.core.operations.client_name(token, self.core.names_processes) };
+            self.core.trace.add_line(TranscriptLine { at: self.core.now, text, kind });
         }
         let timeout = self.core.options.operation_timeout;
         let deadline = self.core.now + if action.is_some() { timeout * ADMIN_TIMEOUT_FACTOR } else { timeout };
@@ -680,7 +682,7 @@ impl World {
             }
             Event::DiskFailed { who, .. } => {
                 let error = self.core.participants[who.index()].disk.error();
-                self.log_line(format!("{}: disk failed: {error}", self.core.name(who)));
+                self.core.log_action(who, &format!("disk failed: {error}"));
                 self.actor_event(who, ActorEvent::DiskFailed(error), more_inputs);
             }
             Event::Lost { who, peer, unsent } => {
@@ -843,8 +845,7 @@ impl World {
 
     fn log_verbose(&mut self, who: ParticipantId, text: impl FnOnce() -> String) {
         if self.core.trace.records(Transcript::Full) {
-            let text = format!("{}: {}", self.core.name(who), text());
-            self.core.trace.log(self.core.now, text);
+            self.core.log_action(who, &text());
         }
     }
 
@@ -854,8 +855,9 @@ impl World {
             let description = self.actors.describe(slot, self.core.trace.records(Transcript::Full));
             let from = self.core.name(from);
             let to = self.core.name(to);
-            let arrow = if note.is_empty() { "→" } else { "⇥" };
-            self.log_line(format!("{from} {arrow} {to}  {description}{note}"));
+            let (arrow, kind) = if note.is_empty() { ("→", LineKind::Delivery) } else { ("⇥", LineKind::Other) };
+            let text = format!("{from} {arrow} {to}  {description}{note}");
+            self.core.trace.add_line(TranscriptLine { at: self.core.now, text, kind });
         }
     }
 }

@@ -20,6 +20,7 @@
 
 #![forbid(unsafe_code)]
 
+mod child;
 mod deployment;
 pub mod dotenv;
 mod driver;
@@ -52,6 +53,7 @@ mod template;
 pub mod tls;
 pub mod words;
 
+pub use child::{ends_within, wait_for_child};
 pub use deployment::{
     Administration, CLIENT_PORT, Deployment, DeploymentInfo, Instrumentation, Launch, Lifecycle, MemberStep,
     MissingDependency, Role, Site, find_program,

@@ -1,15 +1,15 @@
 //! A [`LogProbe`] as a shell command, for a log on another host.
 
+use base::escape::shell_word;
+
 use crate::log_probe::{LogProbe, START_MARK};
-use crate::shell;
 
 impl LogProbe {
     /// A command that succeeds if the probe does.
     pub fn as_command(&self) -> String {
         let script =
             r#"index($0, ENVIRON["TEXT"]) { seen = 1 } index($0, ENVIRON["MARK"]) { seen = 0 } END { exit !seen }"#;
-        let values =
-            [self.text.as_str(), START_MARK, script, &self.file.to_string_lossy()].map(|it| shell::quote_after("", it));
+        let values = [self.text.as_str(), START_MARK, script, &self.file.to_string_lossy()].map(shell_word);
         let [text, mark, script, file] = values;
         format!("TEXT={text} MARK={mark} awk {script} {file}")
     }

@@ -21,7 +21,7 @@ const VARIABLE: &str = "ASSIZE_SEARCH";
 /// The memo of a search in this process.
 static OWN: Mutex<Weak<File>> = Mutex::new(Weak::new());
 
-/// That of the search whose run this process is. The programs of the run get the variable too.
+/// The memo of the search whose run this process is. The programs of the run get the variable too.
 static INHERITED: LazyLock<Option<Arc<File>>> = LazyLock::new(|| {
     let of_parent = format!("/proc/{}/fd/", std::os::unix::process::parent_id());
     let path = std::env::var(VARIABLE).ok().filter(|path| path.starts_with(&of_parent))?;
@@ -50,8 +50,8 @@ impl SearchMemo {
     }
 }
 
-/// Whether this process is a run of a search.
-pub fn is_run_of_search() -> bool {
+/// Whether a search has started this process, and shares its memo.
+pub fn is_inherited() -> bool {
     INHERITED.is_some()
 }
 

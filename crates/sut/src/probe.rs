@@ -22,7 +22,7 @@ pub struct Probe<T> {
     read: ParseResponse<T>,
 }
 
-type ParseResponse<T> = Box<dyn Fn(&[u8], bool) -> Option<Result<T, String>> + Send>;
+type ParseResponse<T> = Box<dyn Fn(&[u8], bool) -> Option<Result<T, ProbeError>> + Send>;
 
 impl Probe<()> {
     /// Whether the node accepts connections.
@@ -40,6 +40,7 @@ impl<T> Probe<T> {
         limit: Duration,
         read: impl Fn(&[u8], bool) -> Option<Result<T, String>> + Send + 'static,
     ) -> Probe<T> {
+        let read = move |bytes: &[u8], closed| Some(read(bytes, closed)?.map_err(ProbeError::Rejected));
         Probe { address, request, limit, read: Box::new(read) }
     }
 
@@ -48,15 +49,24 @@ impl<T> Probe<T> {
     where
         T: 'static,
     {
+        self.and_check(move |value| parse(value).map_err(ProbeError::Rejected))
+    }
+
+    /// Like [`and_then`](Probe::and_then), for a step whose errors have more facts than a reason.
+    pub fn and_check<U>(self, check: impl Fn(T) -> Result<U, ProbeError> + Send + 'static) -> Probe<U>
+    where
+        T: 'static,
+    {
         let Probe { address, request, limit, read } = self;
-        Probe::new(address, request, limit, move |bytes, closed| Some(read(bytes, closed)?.and_then(&parse)))
+        let read = move |bytes: &[u8], closed| Some(read(bytes, closed)?.and_then(&check));
+        Probe { address, request, limit, read: Box::new(read) }
     }
 
     /// Parses the response from all bytes so far; `closed` means that the peer has closed the
     /// connection. Returns `None` if more bytes are needed, which never happens after the close.
-    pub fn read(&self, bytes: &[u8], closed: bool) -> Option<Result<T, String>> {
-        let truncated = || Err(format!("{} closed the connection in the middle of its answer", self.address));
-        (self.read)(bytes, closed).or_else(|| closed.then(truncated))
+    pub fn read(&self, bytes: &[u8], closed: bool) -> Option<Result<T, ProbeError>> {
+        let truncated = || format!("{} closed the connection in the middle of its answer", self.address);
+        (self.read)(bytes, closed).or_else(|| closed.then(|| Err(ProbeError::Rejected(truncated()))))
     }
 
     /// Sends it over a socket of this machine and waits for the response.
@@ -87,7 +97,7 @@ impl<T> Probe<T> {
         let mut chunk = [0; 16 << 10];
         loop {
             if let Some(answer) = self.read(&bytes, closed) {
-                return answer.map_err(ProbeError::Rejected);
+                return answer;
             }
             let left = end.saturating_duration_since(Instant::now());
             if left.is_zero() {
@@ -149,6 +159,8 @@ pub enum ProbeError {
     Unreachable { address: SocketAddr, error: io::Error },
     /// No complete response came from `address` within `limit`.
     Timeout { address: SocketAddr, limit: Duration },
+    /// The response of `address` has an HTTP `status` that is no success.
+    Status { address: SocketAddr, status: u16 },
     /// The system's own check rejected the node or its response, for this reason.
     Rejected(String),
     /// The shell for the command `line` did not start.
@@ -163,6 +175,7 @@ impl fmt::Display for ProbeError {
             ProbeError::Undefined => f.write_str(ReadinessProbe::NONE),
             ProbeError::Unreachable { address, error } => write!(f, "{address} does not answer: {error}"),
             ProbeError::Timeout { address, limit } => write!(f, "{address} does not answer within {limit:?}"),
+            ProbeError::Status { address, status } => write!(f, "{address} answers with status {status}"),
             ProbeError::Rejected(reason) => f.write_str(reason),
             ProbeError::Spawn { line, error } => write!(f, "`{line}` does not start: {error}"),
             ProbeError::Exit { line, status, output } => {

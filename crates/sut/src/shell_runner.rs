@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{self, Read, Seek};
 use std::process::{Command, ExitStatus, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
@@ -40,11 +40,7 @@ pub fn run_shell(
     shell.envs(plan::secret::credentials_in(line));
     configure(&mut shell);
     let mut child = crate::spawning::spawn(shell)?;
-    let began = Instant::now();
-    while child.try_wait()?.is_none() && began.elapsed() < limit && !must_stop() {
-        std::thread::sleep(Duration::from_millis(2));
-    }
-    let was_killed = child.try_wait()?.is_none();
+    let was_killed = crate::child::wait_for_child(&mut child, limit, must_stop)?.is_none();
     if was_killed {
         kill_tree(Pid::from_child(&child));
         let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);

@@ -154,7 +154,7 @@ impl SupervisedChild {
             if let Some(reason) = must_stop() {
                 self.stop(reason);
             }
-            std::thread::sleep(POLL_INTERVAL);
+            sut::ends_within(&mut self.child, POLL_INTERVAL);
         }
     }
 }

@@ -100,6 +100,11 @@ impl ProjectImages {
         let mut cache = ImageCache::open()?;
         let flag = stop.clone();
         cache.stop_when(move || flag.is_set());
+        let emit = &mut |event: &Event| {
+            if plan.execution.options.shows_image_steps || !matches!(event, Event::Phase { .. }) {
+                emit(event);
+            }
+        };
         let images = engine::load_images(project, &system.image_archives, &cache, stop, emit)?;
         let mut of_upgrades = BTreeMap::new();
         for name in plan.schedule.faults.iter().filter_map(upgrades::new_image) {

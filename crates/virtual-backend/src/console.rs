@@ -96,6 +96,6 @@ impl FollowedLog {
 
 fn print(journal: &mut Journal<'_>, at: Time, text: &str) -> Result<(), RunError> {
     // A node must not control the terminal.
-    let text = plan::secret::redact(text).replace(char::is_control, " ");
+    let text = base::escape::printable_line(&plan::secret::redact(text));
     journal.emit(Event::Note { text: format!("{:.3} s {text}", at.seconds()) })
 }

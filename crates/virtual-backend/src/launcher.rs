@@ -90,12 +90,15 @@ impl NodeLauncher for VirtualRun<'_, '_> {
 
     /// The start error, with any likely reason why the program makes no progress in virtual time.
     fn start_error(&self, node: NodeId, what: &str) -> RunError {
-        self.late_node.set(Some(node).filter(|_| what.starts_with(runner::startup::NOT_READY)));
         let host = &self.nodes.shared.borrow().world;
         let spins = host.world().is_some_and(|world| world.stats().forced > 0);
         let cause = determinism::describe(host, host.client_node());
         let cause = cause.or(spins.then(|| "a thread loops without making a system call".into()));
         self.nodes.start_error(node, &format!("{what}{}", cause.map(|cause| format!("; {cause}")).unwrap_or_default()))
+    }
+
+    fn note_late(&mut self, node: NodeId) {
+        self.late_node.set(Some(node));
     }
 
     fn process_ids(&self, node: NodeId) -> Vec<u32> {

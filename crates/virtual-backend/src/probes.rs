@@ -7,7 +7,7 @@ use std::time::Duration;
 use base::{NodeId, Time};
 use runner::Cluster as _;
 use runner::startup::NotReady;
-use sut::{NodeCall, Probe, ReadinessProbe};
+use sut::{NodeCall, Probe, ProbeError, ReadinessProbe};
 use tracer::{Exit, Program, ProgramId};
 
 use crate::cluster::{VirtualCluster, describe_exit};
@@ -36,15 +36,17 @@ impl<T> PendingProbe<T> {
     }
 
     /// The response or the error; `None` while it is pending.
-    pub(crate) fn poll(&mut self) -> Option<Result<T, String>> {
+    pub(crate) fn poll(&mut self) -> Option<Result<T, ProbeError>> {
         let mut shared = self.connection.shared.borrow_mut();
         let address = self.probe.address;
         let id = self.connection.id;
         match shared.state(id) {
-            ConnectionState::Refused => return Some(Err(format!("{address} refuses connections"))),
+            ConnectionState::Refused => {
+                return Some(Err(ProbeError::Rejected(format!("{address} refuses connections"))));
+            }
             ConnectionState::Connecting if shared.world.now() < self.deadline => return None,
             ConnectionState::Up if shared.world.now() < self.deadline => {}
-            _ => return Some(Err(format!("{address} does not answer within {:?}", self.probe.limit))),
+            _ => return Some(Err(ProbeError::Timeout { address, limit: self.probe.limit })),
         }
         if !self.sent {
             shared.world.send(id, &self.probe.request);
@@ -146,7 +148,7 @@ impl PendingPart {
 
     fn poll(&mut self, cluster: &VirtualCluster<'_>) -> Option<Result<(), NotReady>> {
         let (program, running, log_start, deadline) = match self {
-            PendingPart::Request(probe) => return Some(probe.poll()?.map_err(|reason| NotReady::new(reason, None))),
+            PendingPart::Request(probe) => return Some(probe.poll()?.map_err(NotReady::from)),
             PendingPart::Command { program, running, log_start, deadline } => {
                 (program, *running, *log_start, *deadline)
             }
@@ -210,7 +212,7 @@ impl PendingCall {
             PendingCall::Request(probe, limit) => {
                 *self = match probe.poll()? {
                     Ok(next) => PendingCall::within(cluster, next, *limit),
-                    Err(why) => PendingCall::Done(Err(why)),
+                    Err(error) => PendingCall::Done(Err(error.to_string())),
                 };
                 self.poll(cluster)
             }

@@ -26,7 +26,7 @@ pub(crate) struct VirtualStages<'s, 'a, 'j> {
     pub(crate) answered: u64,
     /// Whether the phase is the one between the load and the final reads.
     pub(crate) settling: bool,
-    pub(crate) settings: &'s crate::VirtualSettings,
+    pub(crate) settings: &'s crate::settings::VirtualSettings,
 }
 
 /// `None` if the system has no such call. A call that has failed is the inner `Err`.

@@ -6,6 +6,7 @@ pub(crate) mod programs;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base::escape::printable_line;
 use runner::folder::Folder;
 use runner::record::RunRecord;
 
@@ -63,7 +64,7 @@ fn compare_with_saved(mut saved: RunVersions, mut current: RunVersions) -> Vec<S
     let mut changes = describe_changes(&saved, &current, "when the failure was found, so it may not repeat");
     if let Some((old, new)) = saved_digest.zip(digest).filter(|(old, new)| old != new) {
         let hint = if changes.is_empty() { "; look for other settings, variables or input files" } else { "" };
-        changes.push(printable(&format!(
+        changes.push(printable_line(&format!(
             "the digest of the run differs: it is {new}, and was {old} when the failure was found{hint}"
         )));
     }
@@ -96,7 +97,7 @@ fn describe_changes(old: &RunVersions, new: &RunVersions, when: &str) -> Vec<Str
     let describe = |name: &String| {
         let missing = if name.starts_with(PROGRAM_PREFIX) { "not used" } else { "absent" };
         let [old, new] = [old, new].map(|versions| versions.get(name).map_or(missing, String::as_str));
-        (old != new).then(|| printable(&format!("{} differs: it is {new}, and was {old} {when}", subject(name))))
+        (old != new).then(|| printable_line(&format!("{} differs: it is {new}, and was {old} {when}", subject(name))))
     };
     BTreeSet::from_iter(old.keys().chain(new.keys())).into_iter().filter_map(describe).collect()
 }
@@ -113,8 +114,4 @@ fn subject(name: &str) -> String {
     } else {
         format!("the version of `{name}`")
     }
-}
-
-fn printable(text: &str) -> String {
-    text.chars().map(base::escape::printable).collect()
 }

@@ -61,8 +61,8 @@ impl Trace {
             section.error("speed", format!("`speed` is {speed}"), "choose more than 0; 1 is the trace's own speed");
             return None;
         }
-        let text = section.attached("file").unwrap_or(Err("a trace cannot be read here"));
-        let requests = text.map_err(str::to_string).and_then(|text| {
+        let text = section.attached("file").unwrap_or(Err("a trace cannot be read here".into()));
+        let requests = text.map_err(String::from).and_then(|text| {
             read::read(text).map_err(|error| format!("`{}`, {error}", file.as_deref().unwrap_or_default()))
         });
         let requests = match requests {

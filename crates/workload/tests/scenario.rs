@@ -13,7 +13,7 @@ const CUSTOMERS: &str = "email,password\nann@x.org,a&b\nben@x.org,b\n";
 fn read(text: &str) -> Result<Box<dyn Generator>, String> {
     let text = format!("[workload]\nkind = 'scenario'\n{text}");
     let mut document = Document::parse("my.toml", &text).map_err(|wrong| wrong.to_string())?;
-    document.attach("workload.data.customers.file", Ok(CUSTOMERS.to_string()));
+    document.attach("workload.data.customers.file", Ok::<_, String>(CUSTOMERS.to_string()));
     let workload = Workload::from_plan(&document.root().section("workload"), Seed(1));
     document.finish().map_err(|wrong| wrong.to_string())?;
     let (_, generator) = workload.expect("nothing is wrong");

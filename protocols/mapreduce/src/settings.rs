@@ -82,7 +82,7 @@ impl Settings {
         }
         let count = |name, max| read(parameters, name, |text| up_to(parse_count(text)?, max));
         let size = |name, max| read(parameters, name, |text| up_to(parse_size(text)? as usize, max));
-        let backup = |text: &str| if text == "never" { Ok(None) } else { parse_duration(text).map(Some) };
+        let backup = |text: &str| if text == "never" { Ok(None) } else { Ok(Some(parse_duration(text)?)) };
         let period = |text: &str| match parse_duration(text)? {
             period if period < Duration::from_millis(1) => Err("it must be at least 1ms".into()),
             period => Ok(period),
@@ -98,7 +98,7 @@ impl Settings {
             combiner: parameters.get("combiner").cloned(),
             reducer: parameters.get("reducer").cloned(),
             jobs: count("jobs", 1_000)?,
-            work: read(parameters, "work", parse_duration)?,
+            work: read(parameters, "work", |text| Ok(parse_duration(text)?))?,
             backup: read(parameters, "backup", backup)?,
             heartbeat: read(parameters, "heartbeat", period)?,
             chunk: size("chunk", 1 << 20)?,

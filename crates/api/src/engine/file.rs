@@ -12,6 +12,7 @@ mod write;
 
 use std::collections::BTreeMap;
 
+use base::Problem;
 use plan::{Diagnostics, Severity};
 use serde_json::Value;
 use template::{ETAG, EXISTING, LISTED, RequestTemplate, field_at, placeholders};
@@ -25,26 +26,27 @@ pub(crate) const LEARNT_FILE: &str = "api.toml";
 
 /// What is wrong with an API file: a message and a hint for each mistake.
 #[derive(Debug, PartialEq)]
-pub(crate) struct FileErrors(pub Vec<(String, String)>);
+pub(crate) struct FileErrors(pub Vec<Problem>);
 
 impl FileErrors {
     fn one(message: String) -> FileErrors {
-        FileErrors(vec![(message, String::new())])
+        FileErrors(vec![message.into()])
     }
 }
 
 impl From<Diagnostics> for FileErrors {
     fn from(diagnostics: Diagnostics) -> FileErrors {
         let errors = diagnostics.list.into_iter().filter(|it| it.severity == Severity::Error);
-        FileErrors(errors.map(|it| (format!("{}:{}: {}", it.place.file, it.place.line, it.message), it.help)).collect())
+        let problem = |it: plan::Diagnostic| {
+            Problem::new(format!("{}:{}: {}", it.place.file, it.place.line, it.message), it.help)
+        };
+        FileErrors(errors.map(problem).collect())
     }
 }
 
 impl From<FileErrors> for String {
     fn from(FileErrors(errors): FileErrors) -> String {
-        let line =
-            |(message, help): (String, String)| if help.is_empty() { message } else { format!("{message}; {help}") };
-        Vec::from_iter(errors.into_iter().map(line)).join("\n")
+        Vec::from_iter(errors.into_iter().map(String::from)).join("\n")
     }
 }
 
@@ -234,7 +236,7 @@ impl ApiFile {
         let key = self.resource(&operation.resource).and_then(ApiResource::key_field);
         let is_read_value = |name: &str| {
             let field = name.split_once('.').filter(|(resource, _)| *resource == operation.resource);
-            field.is_some_and(|(_, field)| Some(field) != key && !import::openapi::is_id(field))
+            field.is_some_and(|(_, field)| Some(field) != key && !base::names::is_id(field))
         };
         let in_path = Vec::from_iter(placeholders(operation.request.bare_path()));
         let mut outside_path = operation.request.placeholders().filter(|name| !in_path.contains(name));

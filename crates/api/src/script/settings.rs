@@ -279,7 +279,7 @@ impl ApiSettings {
 }
 
 fn read_source(api: &Table<'_>, has_recording: bool) -> ApiSource {
-    let content = |key| api.attached(key).unwrap_or(Err("the file was not read"));
+    let content = |key| api.attached(key).unwrap_or(Err("the file was not read".into()));
     match (api.get::<String>("file"), api.unexpanded().get::<String>("text"), api.get::<String>("openapi")) {
         (Some(name), _, _) => match content("file") {
             Ok(text) => ApiSource::File { name, text: text.into() },
@@ -307,7 +307,7 @@ fn check_file(api: &Table<'_>, source: &ApiSource, has_recording: bool) {
     let ApiSource::File { name, text } = source else { return };
     let errors = if has_recording { RecordingFile::parse(name, text).err() } else { ApiFile::parse(name, text).err() };
     let key = if api.keys().contains(&"file") { "file" } else { "text" };
-    errors.into_iter().flat_map(|errors| errors.0).for_each(|(message, help)| api.error(key, message, help));
+    errors.into_iter().flat_map(|errors| errors.0).for_each(|problem| api.problem(key, problem));
 }
 
 fn read_ids(table: &Table<'_>) -> BTreeMap<String, String> {

@@ -51,9 +51,8 @@ fn id_value<'a>(before: &[u8], after: &'a [u8]) -> Option<&'a [u8]> {
 
 fn is_id_name(name: &str) -> bool {
     let lower = name.to_ascii_lowercase();
-    let is_id = ["id", "sid", "uuid"].contains(&lower.as_str())
-        || ["_id", "reference"].iter().any(|end| lower.ends_with(end))
-        || ["Id", "ID"].iter().any(|end| name.ends_with(end));
+    // Payment providers also call the id of what they have created a reference.
+    let is_id = base::names::is_id(name) || lower.ends_with("reference");
     is_id && !OF_EXCHANGE.iter().any(|word| lower.starts_with(word))
 }
 

@@ -20,14 +20,14 @@ use super::sessions::Sessions;
 use crate::consistency::model::Model;
 
 /// Causal consistency (CC). `O(n k)` with k processes at a time; exact where values are unique.
-pub static CAUSAL: Model = Model {
+pub const CAUSAL: Model = Model {
     name: "causal",
     summary: "whoever sees a value has seen everything that caused it, and nothing that was replaced among its causes",
     decide: |history, options| check_patterns(history, options, "causal", consistent),
 };
 
 /// Causal convergence (CCv, "causal+"). `O(n k)`; exact where values are unique.
-pub static CAUSAL_CONVERGENCE: Model = Model {
+pub const CAUSAL_CONVERGENCE: Model = Model {
     name: "causal-convergence",
     summary: "causal, and all agree on the order of concurrent writes: replicas that know the same show the same",
     decide: |history, options| check_patterns(history, options, "causal-convergence", convergent),

@@ -17,7 +17,7 @@ use super::counterexample::simple_anomaly;
 use crate::consistency::model::Model;
 
 /// Eventual convergence. Linear; exact. `unknown` without final reads.
-pub static CONVERGENCE: Model = Model {
+pub const CONVERGENCE: Model = Model {
     name: "eventual-convergence",
     summary: "when writing has ended, all reads of a key agree on one of its last writes",
     decide,

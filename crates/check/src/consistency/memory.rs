@@ -18,7 +18,7 @@ use crate::consistency::model::Model;
 
 /// Causal memory (CM). `O(n k)` where all processes can agree, else at most `O(n k)` a process and
 /// round; exact where values are unique.
-pub static CAUSAL_MEMORY: Model = Model {
+pub const CAUSAL_MEMORY: Model = Model {
     name: "causal-memory",
     summary: "each process sees all writes in one order that contains causes and effects; concurrent writes in an order of its own",
     decide: |history, options| check_patterns(history, options, "causal-memory", refute),

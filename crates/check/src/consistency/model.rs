@@ -15,7 +15,7 @@ pub struct Model {
 }
 
 /// Every model that assize decides.
-pub static MODELS: &[&Model] = &[
+pub const MODELS: &[&Model] = &[
     &LINEARIZABLE,
     &crate::consistency::SEQUENTIAL,
     &crate::consistency::CAUSAL_CONVERGENCE,
@@ -32,7 +32,7 @@ pub static MODELS: &[&Model] = &[
 ];
 
 /// The names of [`MODELS`], in the same order.
-pub static NAMES: &[&str] = &{
+pub const NAMES: &[&str] = &{
     let mut names = [""; MODELS.len()];
     let mut i = 0;
     while i < names.len() {
@@ -43,7 +43,7 @@ pub static NAMES: &[&str] = &{
 };
 
 /// Linearizability (Herlihy & Wing, 1990) of key-value registers with compare-and-set.
-pub static LINEARIZABLE: Model = Model {
+pub const LINEARIZABLE: Model = Model {
     name: "linearizable",
     summary: "every operation takes effect at one instant between its invocation and its completion",
     decide: crate::register::linearizable,

@@ -11,7 +11,7 @@ use crate::consistency::model::Model;
 
 /// Monotonic reads (a session guarantee): a write that is visible to a read stays visible to later
 /// reads of the same process. Linear; exact where values are unique.
-pub static MONOTONIC_READS: Model = Model {
+pub const MONOTONIC_READS: Model = Model {
     name: "monotonic-reads",
     summary: "no process reads a version again that it has seen replaced, or one that its writer wrote earlier",
     decide: |history, options| check_patterns(history, options, "monotonic-reads", refute),

@@ -12,7 +12,7 @@ use crate::consistency::model::Model;
 
 /// Monotonic writes (a session guarantee), assuming monotonic reads, without which the order of
 /// writes cannot be observed. Linear; exact where values are unique.
-pub static MONOTONIC_WRITES: Model = Model {
+pub const MONOTONIC_WRITES: Model = Model {
     name: "monotonic-writes",
     summary: "monotonic reads, and nobody sees a write before what its process had written before it",
     decide: |history, options| check_patterns(history, options, "monotonic-writes", refute),

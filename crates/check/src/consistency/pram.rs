@@ -13,7 +13,7 @@ use crate::consistency::model::Model;
 
 /// PRAM. `O(n k)` where all processes can agree, else at most `O(n k)` a process and round; exact
 /// where values are unique.
-pub static PRAM: Model = Model {
+pub const PRAM: Model = Model {
     name: "pram",
     summary: "each process sees the writes of every other in the order in which that one wrote them",
     decide: |history, options| check_patterns(history, options, "pram", refute),

@@ -11,7 +11,7 @@ use crate::consistency::model::Model;
 
 /// Read your writes (a session guarantee): all earlier writes of the process are visible to its
 /// reads. Linear; exact where values are unique.
-pub static READ_YOUR_WRITES: Model = Model {
+pub const READ_YOUR_WRITES: Model = Model {
     name: "read-your-writes",
     summary: "a process sees its own last write of a key, or one of another process",
     decide: |history, options| check_patterns(history, options, "read-your-writes", refute),

@@ -16,7 +16,7 @@ use super::sessions::Sessions;
 use crate::consistency::model::Model;
 
 /// Sequential consistency. Exact; `unknown` when the search runs out of its budget.
-pub static SEQUENTIAL: Model = Model {
+pub const SEQUENTIAL: Model = Model {
     name: "sequential",
     summary: "all operations fit into one order that keeps the order of each process, whatever the time",
     decide: |history, options| {

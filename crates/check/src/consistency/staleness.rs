@@ -22,7 +22,7 @@ use super::counterexample::simple_anomaly;
 use crate::consistency::model::Model;
 
 /// Bounded staleness, within [`Options::staleness`]. `O(n log n)`; exact for unique values.
-pub static BOUNDED_STALENESS: Model = Model {
+pub const BOUNDED_STALENESS: Model = Model {
     name: "bounded-staleness",
     summary: "no read is staler than `max-staleness`, nor behind by more than `max-versions`; without a bound, reports how stale they were",
     decide,

@@ -24,7 +24,7 @@ use super::thin_air_read;
 use crate::consistency::model::Model;
 
 /// 2-atomicity of unique values, else `unknown`. `O(n log n + c n)` for `c` concurrent writes.
-pub static TWO_ATOMICITY: Model = Model {
+pub const TWO_ATOMICITY: Model = Model {
     name: "2-atomicity",
     summary: "a read returns the latest value or the one before it, and writes take effect one after another, in time",
     decide,

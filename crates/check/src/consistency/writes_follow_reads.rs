@@ -18,7 +18,7 @@ use crate::consistency::model::Model;
 
 /// Writes follow reads (a session guarantee), assuming monotonic reads. `O(n k²)` at worst with k
 /// concurrent processes; exact where values are unique.
-pub static WRITES_FOLLOW_READS: Model = Model {
+pub const WRITES_FOLLOW_READS: Model = Model {
     name: "writes-follow-reads",
     summary: "monotonic reads, and nobody sees a write before what its process had read before it",
     decide: |history, options| check_patterns(history, options, "writes-follow-reads", refute),

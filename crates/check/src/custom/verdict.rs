@@ -152,5 +152,5 @@ fn bar(operation: &NamedOperation, is_blamed: bool) -> Bar {
 }
 
 fn plain_text(text: &str) -> String {
-    text.replace(char::is_control, " ")
+    base::escape::printable_line(text)
 }

@@ -8,7 +8,7 @@ use history::verdicts::{AnomalyLocation, AnomalyType, Options};
 use super::{Exactness, Findings, Object};
 
 /// A bank (Jepsen's rules).
-pub static BANK: Object = Object {
+pub const BANK: Object = Object {
     name: "bank",
     summary: "every read of all accounts sees the same total, no balance missing, none below zero",
     exactness: Exactness::Conditions,

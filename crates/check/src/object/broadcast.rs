@@ -12,7 +12,7 @@ use history::verdicts::{AnomalyType, Options};
 use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
 /// A growing set that converges.
-pub static BROADCAST: Object = Object {
+pub const BROADCAST: Object = Object {
     name: "broadcast",
     summary: "nothing is seen before it is added, and once additions have ended every process's last read sees all that was acknowledged, the same as the others",
     exactness: Exactness::Exact,

@@ -13,7 +13,7 @@ use history::verdicts::sort::sort_by_key;
 use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
 /// Rows that are seen in the order in which they were acknowledged (Jepsen's comments).
-pub static COMMENTS: Object = Object {
+pub const COMMENTS: Object = Object {
     name: "comments",
     summary: "a read that sees a row sees every row that was acknowledged before that one was inserted",
     exactness: Exactness::Conditions,

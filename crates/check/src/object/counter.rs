@@ -20,7 +20,7 @@ use super::search::decide as search;
 use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
 /// A counter.
-pub static LINEARIZABLE_COUNTER: Object = Object {
+pub const LINEARIZABLE_COUNTER: Object = Object {
     name: "linearizable-counter",
     summary: "a read returns the sum of what was added, linearizably",
     exactness: Exactness::Exact,
@@ -28,7 +28,7 @@ pub static LINEARIZABLE_COUNTER: Object = Object {
 };
 
 /// Jepsen's `counter`.
-pub static COUNTER: Object = Object {
+pub const COUNTER: Object = Object {
     name: "counter",
     summary: "a read is at least what had been added before it began and at most what could have been before it ended (Jepsen's counter)",
     exactness: Exactness::Conditions,
@@ -36,7 +36,7 @@ pub static COUNTER: Object = Object {
 };
 
 /// A counter that may lag. Only reads after all additions count: the final ones, if any are marked.
-pub static PN_COUNTER: Object = Object {
+pub const PN_COUNTER: Object = Object {
     name: "pn-counter",
     summary: "a read after all additions is the sum of all acknowledged and some of the unknown ones",
     exactness: Exactness::Conditions,

@@ -10,7 +10,7 @@ use history::verdicts::{AnomalyLocation, AnomalyType, Options};
 use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
 /// A queue that may deliver a value more than once, in the order of each producer.
-pub static AT_LEAST_ONCE_QUEUE: Object = Object {
+pub const AT_LEAST_ONCE_QUEUE: Object = Object {
     name: "at-least-once-queue",
     summary: "every acknowledged value is delivered at least once, nothing else is, and first deliveries keep each producer's order",
     exactness: Exactness::Conditions,
@@ -18,7 +18,7 @@ pub static AT_LEAST_ONCE_QUEUE: Object = Object {
 };
 
 /// Jepsen's `total-queue`: after a final drain, every enqueued value has been dequeued.
-pub static TOTAL_QUEUE: Object = Object {
+pub const TOTAL_QUEUE: Object = Object {
     name: "total-queue",
     summary: "every acknowledged value is dequeued, and no value that nobody tried to enqueue (Jepsen's total-queue)",
     exactness: Exactness::Conditions,

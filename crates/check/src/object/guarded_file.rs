@@ -19,7 +19,7 @@ use history::verdicts::{AnomalyType, Options};
 use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
 /// A file and its lock.
-pub static GUARDED_FILE: Object = Object {
+pub const GUARDED_FILE: Object = Object {
     name: "guarded-file",
     summary: "every holder of a lock has a greater token, only the last holder writes, and a read sees the last write",
     exactness: Exactness::Exact,

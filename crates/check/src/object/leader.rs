@@ -10,7 +10,7 @@ use history::verdicts::{AnomalyType, Options};
 use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
 /// Leaders of terms.
-pub static LEADER: Object = Object {
+pub const LEADER: Object = Object {
     name: "leader",
     summary: "no term has two leaders",
     exactness: Exactness::Exact,

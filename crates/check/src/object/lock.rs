@@ -21,7 +21,7 @@ use super::values::Values;
 use super::{Exactness, Findings, KeyHistory, Object, Violation, each_key};
 
 /// A lock that its holder releases.
-pub static OWNED_MUTEX: Object = Object {
+pub const OWNED_MUTEX: Object = Object {
     name: "owned-mutex",
     summary: "a lock is held by one process at a time, and only that process releases it",
     exactness: Exactness::Exact,
@@ -29,7 +29,7 @@ pub static OWNED_MUTEX: Object = Object {
 };
 
 /// A lock that its holder may take again.
-pub static REENTRANT_MUTEX: Object = Object {
+pub const REENTRANT_MUTEX: Object = Object {
     name: "reentrant-mutex",
     summary: "a lock is held by one process at a time, which may take it again",
     exactness: Exactness::Exact,
@@ -37,7 +37,7 @@ pub static REENTRANT_MUTEX: Object = Object {
 };
 
 /// A lock with fencing tokens.
-pub static FENCED_MUTEX: Object = Object {
+pub const FENCED_MUTEX: Object = Object {
     name: "fenced-mutex",
     summary: "a lock is held by one process at a time, and every holder has a greater token",
     exactness: Exactness::Exact,
@@ -45,7 +45,7 @@ pub static FENCED_MUTEX: Object = Object {
 };
 
 /// A semaphore of two permits (Jepsen's default).
-pub static SEMAPHORE: Object = Object {
+pub const SEMAPHORE: Object = Object {
     name: "semaphore",
     summary: "at most two permits are held at a time",
     exactness: Exactness::Exact,

@@ -21,7 +21,7 @@ pub use self::remarks::LogRemarks;
 use super::{Exactness, Findings, Object, committed};
 
 /// Logs that are sent to and polled from.
-pub static KAFKA: Object = Object {
+pub const KAFKA: Object = Object {
     name: "kafka",
     summary: "an offset holds one value and a value one offset; sends of a process go forward, and so do its polls, which skip nothing unless logs are rebalanced; whoever begins anew is not sent ahead of what was committed; no acknowledged value is lost, none is seen before it is committed",
     exactness: Exactness::Conditions,
@@ -29,7 +29,7 @@ pub static KAFKA: Object = Object {
 };
 
 /// Logs that drop their oldest records. Any poll may then begin later than the one before has ended.
-pub static KAFKA_WITH_RETENTION: Object =
+pub const KAFKA_WITH_RETENTION: Object =
     Object { decide: |history, _| decide(Logs { has_retention: true, ..Logs::from_history(history) }), ..KAFKA };
 
 /// The kinds of entries in the list of an operation.

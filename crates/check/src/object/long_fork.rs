@@ -10,7 +10,7 @@ use history::verdicts::{AnomalyLocation, AnomalyType, Options};
 use super::{Exactness, Findings, Object};
 
 /// No long fork (Jepsen's rules).
-pub static LONG_FORK: Object = Object {
+pub const LONG_FORK: Object = Object {
     name: "long-fork",
     summary: "of two reads of the same keys, each written once, one sees all that the other sees",
     exactness: Exactness::Exact,

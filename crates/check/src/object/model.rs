@@ -12,7 +12,7 @@ use super::search::{ObjectCall, by_search, decide_container};
 use super::{Exactness, Object, each_key, fifo, priority, stack};
 
 /// A stack.
-pub static STACK: Object = Object {
+pub const STACK: Object = Object {
     name: "stack",
     summary: "a pop returns the value that was pushed last and not popped yet, linearizably",
     exactness: Exactness::Exact,
@@ -20,7 +20,7 @@ pub static STACK: Object = Object {
 };
 
 /// A priority queue.
-pub static PRIORITY_QUEUE: Object = Object {
+pub const PRIORITY_QUEUE: Object = Object {
     name: "priority-queue",
     summary: "a dequeue returns the least value in the queue, linearizably",
     exactness: Exactness::Exact,
@@ -28,7 +28,7 @@ pub static PRIORITY_QUEUE: Object = Object {
 };
 
 /// A lock that anyone may release, as in Knossos.
-pub static MUTEX: Object = Object {
+pub const MUTEX: Object = Object {
     name: "mutex",
     summary: "a lock is acquired only when it is free and released only when it is held",
     exactness: Exactness::Exact,

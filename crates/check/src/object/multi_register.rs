@@ -13,7 +13,7 @@ use super::search::conclude;
 use super::{Exactness, Findings, Object};
 
 /// Registers that are read and written atomically.
-pub static MULTI_REGISTER: Object = Object {
+pub const MULTI_REGISTER: Object = Object {
     name: "multi-register",
     summary: "transactions over several registers take effect one at a time, each between its invocation and its completion",
     exactness: Exactness::Exact,

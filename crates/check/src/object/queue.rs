@@ -28,7 +28,7 @@ use super::values::Values;
 use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
 /// A queue, first in, first out.
-pub static FIFO_QUEUE: Object = Object {
+pub const FIFO_QUEUE: Object = Object {
     name: "fifo-queue",
     summary: "a dequeue returns the value that was enqueued first and not dequeued yet, linearizably",
     exactness: Exactness::Exact,

@@ -18,7 +18,7 @@ use super::{Exactness, Findings, KeyHistory, Object, each_key};
 use crate::report::words::short_time;
 
 /// A set: add, remove, contains, and reads of all.
-pub static LINEARIZABLE_SET: Object = Object {
+pub const LINEARIZABLE_SET: Object = Object {
     name: "linearizable-set",
     summary: "an element is in the set from its addition to its removal, and reads see all of it, linearizably",
     exactness: Exactness::Exact,
@@ -26,7 +26,7 @@ pub static LINEARIZABLE_SET: Object = Object {
 };
 
 /// Jepsen's `set`: the last read has every acknowledged element and none that nobody tried to add.
-pub static SET: Object = Object {
+pub const SET: Object = Object {
     name: "set",
     summary: "the last read holds every acknowledged element and none that nobody tried to add (Jepsen's set)",
     exactness: Exactness::Conditions,
@@ -34,7 +34,7 @@ pub static SET: Object = Object {
 };
 
 /// Jepsen's `set-full`: an element that was read or acknowledged is never lost.
-pub static SET_FULL: Object = Object {
+pub const SET_FULL: Object = Object {
     name: "set-full",
     summary: "no element that was acknowledged or seen vanishes for good, none is there twice (Jepsen's set-full)",
     exactness: Exactness::Conditions,
@@ -42,7 +42,7 @@ pub static SET_FULL: Object = Object {
 };
 
 /// Jepsen's `set-full` with `linearizable?`: stale reads are violations too.
-pub static SET_FULL_LINEARIZABLE: Object = Object {
+pub const SET_FULL_LINEARIZABLE: Object = Object {
     name: "set-full-linearizable",
     summary: "an element that was acknowledged or seen is in every later read (Jepsen's set-full, linearizable)",
     exactness: Exactness::Conditions,

@@ -18,7 +18,7 @@ use super::search::{ObjectCall, conclude, interval};
 use super::{Exactness, Findings, KeyHistory, Object, each_key};
 
 /// A store of strings.
-pub static KV: Object = Object {
+pub const KV: Object = Object {
     name: "kv",
     summary: "a get returns what was put last and appended since, linearizably; every key begins empty",
     exactness: Exactness::Exact,

@@ -6,7 +6,7 @@ use history::verdicts::{AnomalyLocation, AnomalyType, Options};
 use super::{Exactness, Findings, Object};
 
 /// A generator of unique ids.
-pub static UNIQUE_IDS: Object =
+pub const UNIQUE_IDS: Object =
     Object { name: "unique-ids", summary: "no id is given out twice", exactness: Exactness::Exact, decide };
 
 fn decide(history: &Objects, _options: &Options) -> Findings {

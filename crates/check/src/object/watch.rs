@@ -22,7 +22,7 @@ mod revisions;
 pub use revisions::WATCH_BY_REVISION;
 
 /// Watchers of a key.
-pub static WATCH: Object = Object {
+pub const WATCH: Object = Object {
     name: "watch",
     summary: "every watcher receives the writes in one order that respects real time, none left out, none twice, none that nobody wrote",
     exactness: Exactness::Exact,

@@ -14,7 +14,7 @@ use super::{CheckError, CheckRequest, Workload};
 
 mod stored;
 
-pub(super) static API: Workload = Workload {
+pub(super) const API: Workload = Workload {
     name: "api",
     aliases: &[],
     summary: "requests to an HTTP API, with how their effects differ from those of serial runs",

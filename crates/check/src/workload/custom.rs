@@ -2,7 +2,7 @@
 
 use super::{CheckError, Workload};
 
-pub(super) static CUSTOM: Workload = Workload {
+pub(super) const CUSTOM: Workload = Workload {
     name: "custom",
     aliases: &[],
     summary: "your own operations, checked by your own model and rules",

@@ -12,7 +12,7 @@ use history::verdicts::AnomalyType;
 use super::timed::{self, TimedOperation, Violation};
 use super::{CheckError, CheckRequest, Workload};
 
-pub(super) static JOB: Workload = Workload {
+pub(super) const JOB: Workload = Workload {
     name: "job",
     aliases: &[],
     summary: "`submit` of a batch job, which returns how its output differs from the baseline's",

@@ -10,7 +10,7 @@ use super::{CheckError, CheckRequest, JEPSEN, Workload, observed, unread};
 /// Defines workloads, mapping each of their models to an object.
 macro_rules! workloads {
     ($($workload:ident, $name:literal, $aliases:expr, $summary:literal, { $($model:expr => $object:path),+ } $(, settings $settings:expr)?;)+) => {$(
-        pub(super) static $workload: Workload = Workload {
+        pub(super) const $workload: Workload = Workload {
             name: $name,
             aliases: $aliases,
             summary: $summary,
@@ -74,7 +74,7 @@ fn decide(
 /// The setting of `kafka` for logs that drop their oldest records.
 pub const RETENTION: &str = "retention";
 
-pub(super) static KAFKA: Workload = Workload {
+pub(super) const KAFKA: Workload = Workload {
     name: "kafka",
     aliases: &[],
     summary: "`send` to and `poll` of append-only logs",
@@ -92,7 +92,7 @@ pub(super) static KAFKA: Workload = Workload {
     },
 };
 
-pub(super) static COMMENTS: Workload = Workload {
+pub(super) const COMMENTS: Workload = Workload {
     name: "comments",
     aliases: &[],
     summary: "`write` of rows and `read`s of them all",
@@ -108,7 +108,7 @@ pub(super) static COMMENTS: Workload = Workload {
     },
 };
 
-pub(super) static MULTI_REGISTER: Workload = Workload {
+pub(super) const MULTI_REGISTER: Workload = Workload {
     name: "multi-register",
     aliases: &[],
     summary: "transactions that `read` and `write` several registers at once",
@@ -122,7 +122,7 @@ pub(super) static MULTI_REGISTER: Workload = Workload {
     },
 };
 
-pub(super) static REENTRANT: Workload = Workload {
+pub(super) const REENTRANT: Workload = Workload {
     name: "reentrant-mutex",
     aliases: &["reentrant"],
     summary: "`acquire` and `release` of a lock that its holder may take again",
@@ -136,7 +136,7 @@ pub(super) static REENTRANT: Workload = Workload {
     },
 };
 
-pub(super) static SEMAPHORE: Workload = Workload {
+pub(super) const SEMAPHORE: Workload = Workload {
     name: "semaphore",
     aliases: &[],
     summary: "`acquire` and `release` of permits",

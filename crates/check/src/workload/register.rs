@@ -12,7 +12,7 @@ use history::verdicts::Options;
 
 use super::{CheckError, CheckRequest, INITIAL_SETTING, Workload, observed, unread};
 
-pub(super) static REGISTER: Workload = Workload {
+pub(super) const REGISTER: Workload = Workload {
     name: "register",
     aliases: &[],
     summary: "`read` and `write` of one value, or of one for each key",
@@ -21,7 +21,7 @@ pub(super) static REGISTER: Workload = Workload {
     decide,
 };
 
-pub(super) static CAS_REGISTER: Workload = Workload {
+pub(super) const CAS_REGISTER: Workload = Workload {
     name: "cas-register",
     aliases: &[],
     summary: "registers with `cas` of `[old new]`",

@@ -24,7 +24,7 @@ const ANSWERS: &str = "expected-answers";
 
 const AUDIT_HINT: &str = "`[[workload.audit]]` reads at both ends of the run";
 
-pub(super) static SCENARIO: Workload = Workload {
+pub(super) const SCENARIO: Workload = Workload {
     name: "scenario",
     aliases: &[],
     summary: "steps of users: `visit` and `submit`, each with what it sends, expects and means",

@@ -11,7 +11,7 @@ use history::verdicts::{Level, Verdict, level};
 
 use super::{CheckError, CheckRequest, INITIAL_SETTING, Workload, observed, unread};
 
-pub(super) static LIST_APPEND: Workload = Workload {
+pub(super) const LIST_APPEND: Workload = Workload {
     name: "list-append",
     aliases: &[],
     summary: "transactions that append to lists and read whole lists",
@@ -20,7 +20,7 @@ pub(super) static LIST_APPEND: Workload = Workload {
     decide: |events, model, request| decide(events, model, request, true),
 };
 
-pub(super) static RW_REGISTER: Workload = Workload {
+pub(super) const RW_REGISTER: Workload = Workload {
     name: "rw-register",
     // Its scans are read-only transactions.
     aliases: &["ycsb-e"],

@@ -9,7 +9,7 @@ use history::object::{Call, NOTHING, ObjectAction, Objects, from_events};
 use super::Workload;
 use super::object::with_evidence;
 
-pub(super) static WATCH: Workload = Workload {
+pub(super) const WATCH: Workload = Workload {
     name: "watch",
     aliases: &[],
     summary: "`write` of values and `watch` of what was written",

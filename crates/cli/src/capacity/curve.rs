@@ -8,9 +8,9 @@ use base::Seed;
 use experiments::over::Over;
 use measure::capacity::{Capacity, CapacitySearch};
 use measure::scalability::{MIN_SIZES, ScalabilityFit, ScalabilityPeak};
+use terminal::exit::{Exit, failed, worse};
 
 use super::{CapacityRequest, CapacityRunner, bracket, show_rate};
-use crate::exit::{Exit, failed, worse};
 
 /// The capacity at one value.
 struct CurvePoint<'a> {

@@ -3,8 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use base::Fingerprint;
-
-use crate::exit::{CliResult, unwritable};
+use terminal::exit::{CliResult, unwritable};
 
 /// It lies in the current folder, so that paths stay as they were typed.
 pub(super) struct PlanFile {

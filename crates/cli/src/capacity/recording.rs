@@ -7,13 +7,13 @@ use experiments::capacity::VisitLoad;
 use experiments::{PlanText, RunSeries};
 use import::{RecordedVisit, StepFailure, VisitChanges, VisitRefusal};
 use report::{Micros, RunResults};
+use terminal::exit::{CliError, CliResult, Exit};
+use terminal::output::printable;
 
 use super::CapacityRequest;
 use super::visit_plan::VisitPlan;
 use crate::arguments::Setting;
-use crate::exit::{CliError, CliResult, Exit};
 use crate::explore::har::full_path;
-use crate::trial::printable;
 
 /// The replays end by their number.
 const MAX_TIME_OF_REPLAYS: &str = "2h";

@@ -8,11 +8,11 @@ use import::{RecordedVisit, VisitChanges};
 use plan::Document;
 use plan::toml_text::{list, string};
 use run::{RunError, RunPlan};
+use terminal::exit::{CliResult, Exit, usage};
 
 use super::CapacityOptions;
 use super::plan_file::PlanFile;
 use crate::arguments::Setting;
-use crate::exit::{CliResult, Exit, usage};
 use crate::explore::har::published_port;
 use crate::secret_files::SecretFile;
 use crate::test_command::{from_compose_file, is_compose_file};

@@ -8,9 +8,9 @@ use ::check::certificate::{Certificate, Proof, ProofStatus, Subject, certify, ve
 use ::check::workload::{CheckRequest, WORKLOADS, Workload};
 use ::check::{Report, Verdict};
 use base::io_error::explain;
+use terminal::exit::{CliResult, Exit};
 
 use super::output::{CertificateSummary, FileVerdict, operations};
-use crate::exit::{CliResult, Exit};
 
 /// Writes the certificate of a report, and returns its summary.
 pub fn write(

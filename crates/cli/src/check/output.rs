@@ -11,9 +11,8 @@ use history::event::{EventPair, Events, Value};
 use history::import::Import;
 use history::{NIL, Operation, Outcome, excerpt};
 use serde::Serialize;
-
-use crate::exit::Exit;
-use crate::trial::printable;
+use terminal::exit::Exit;
+use terminal::output::printable;
 
 /// A verdict on a file.
 pub struct FileVerdict {

@@ -3,14 +3,15 @@
 use std::path::Path;
 use std::time::Instant;
 
+use base::escape::shell_word;
 use history::import;
 use runner::CustomModel;
 use sut::{ModelCommand, shell};
+use terminal::exit::CliResult;
+use terminal::output::printable;
 
 use super::output::FileVerdict;
 use super::{CheckJob, CheckOptions, OnProgress, check_error};
-use crate::exit::CliResult;
-use crate::trial::printable;
 
 /// `None` unless `--model` is a Python script or a command. No built-in model has a dot, slash or space in its name.
 pub(super) fn from_options(options: &CheckOptions) -> Result<Option<CustomModel>, String> {
@@ -23,7 +24,7 @@ pub(super) fn from_options(options: &CheckOptions) -> Result<Option<CustomModel>
     let command = if is_file && model.ends_with(".py") {
         drivers::stdio::python_model(model)
     } else if is_file {
-        ModelCommand::new(format!("exec {}", shell::quote_after("", &Path::new(".").join(model).to_string_lossy())))
+        ModelCommand::new(format!("exec {}", shell_word(&Path::new(".").join(model).to_string_lossy())))
     } else if sut::find_program(program).is_some() {
         ModelCommand::new(shell::with_exec(model))
     } else if model.contains(['.', '/']) {

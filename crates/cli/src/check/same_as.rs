@@ -4,9 +4,8 @@
 use std::path::Path;
 
 use run::{Folder, RunError};
+use terminal::exit::{CliResult, Exit};
 use virtual_backend::checkpoints::RunDifference;
-
-use crate::exit::{CliResult, Exit};
 
 /// Compares two run folders. Exits like `cmp`: 0 if they are the same, 1 if not.
 pub fn command(run: &Path, other: &Path, json: bool) -> CliResult {

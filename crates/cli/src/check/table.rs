@@ -8,10 +8,10 @@ use std::time::Instant;
 use ::check::{Options, Report, Verdict};
 use experiments::expected_verdicts::{Agreement, ExpectedVerdict, RowChecker, read_table};
 use history::import::ImportOptions;
+use terminal::exit::{CliResult, Exit};
 
 use super::all_threads;
 use super::watchdog::{self, CheckLimits, WorkerEnd, WorkerHandle};
-use crate::exit::{CliResult, Exit};
 
 /// Checks every row, each within the limits. The exit code is that of `invalid` if a result
 /// disagrees, and that of `unknown` if one is missing.

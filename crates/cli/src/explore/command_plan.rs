@@ -8,14 +8,14 @@ use plan::Document;
 use plan::toml_text::string;
 use run::{RunError, Stop};
 use runner::folder::rfc3339;
+use terminal::exit::{CliResult, Exit, usage};
+use terminal::output::printable;
 
 use super::ExploreOptions;
 use super::openapi::SearchPlan;
 use super::plain_run::{self, PlainEnd, PlainRun};
 use crate::arguments::Setting;
-use crate::exit::{CliResult, Exit, usage};
 use crate::test_command::{TEST_NAME, plan_for, shell_line};
-use crate::trial::printable;
 
 /// A plan needs a node. This one is never started.
 const WITHOUT_SERVER: &str = r#"

@@ -9,9 +9,9 @@ use explore::RecordedOrigin;
 use plan::toml_text::{list, string};
 use run::{PlanSource, REGISTRY, RunPlan};
 use runner::folder::rfc3339;
+use terminal::exit::{CliResult, Exit, usage};
 
 use super::openapi::{self, SearchPlan};
-use crate::exit::{CliResult, Exit, usage};
 
 const RUNNING_SERVER: &str = "a recording is never replayed on a running server: its requests might send real mail or \
     payments, and its data would be undone. Give a Compose file or a plan that starts the application";

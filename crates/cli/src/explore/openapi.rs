@@ -6,9 +6,9 @@ use std::path::Path;
 use plan::Document;
 use plan::toml_text::string;
 use run::RunError;
+use terminal::exit::{CliResult, usage};
 
 use crate::arguments::Setting;
-use crate::exit::{CliResult, usage};
 use crate::test_command::is_compose_file;
 
 /// What a draft has beside its system.

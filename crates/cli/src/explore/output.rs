@@ -2,12 +2,13 @@
 
 use std::time::Instant;
 
+use base::escape::shell_word;
 use experiments::run_index::SearchProgress;
 use explore::{CoverageSummary, ExploreEvent, ExploreSummary, Failure, OutcomeSummary};
-use runner::folder::{shell_word, short_path};
+use runner::folder::short_path;
+use terminal::output::printable;
 
 use crate::status_line::StatusLine;
-use crate::trial::printable;
 
 /// Findings go to standard output, and stay. The progress is a status line.
 pub struct SearchView {

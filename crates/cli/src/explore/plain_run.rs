@@ -11,7 +11,6 @@ use run::Stop;
 use rustix::fs::{MemfdFlags, memfd_create};
 use sut::ProcessGroup;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// A command that uses no processor for so long builds nothing. Virtual time skips its waits.
 const MAX_IDLE: Duration = Duration::from_secs(5);
 const KEPT_BYTES: u64 = 16_384;
@@ -49,22 +48,19 @@ pub fn run(line: &str, limit: Duration, stop: &Stop) -> io::Result<PlainRun> {
 
 fn wait(child: &mut Child, group: u32, limit: Duration, stop: &Stop) -> io::Result<PlainEnd> {
     let start = Instant::now();
-    let mut checked = start;
     let mut ticks = 0;
     loop {
-        match child.try_wait()? {
+        let period = MAX_IDLE.min(limit.saturating_sub(start.elapsed()));
+        match sut::wait_for_child(child, period, &mut || stop.is_set())? {
             Some(status) => return Ok(PlainEnd::Exited(status)),
             None if stop.is_set() => return Ok(PlainEnd::Interrupted),
-            None if start.elapsed() > limit => return Ok(PlainEnd::TimedOut),
-            None => std::thread::sleep(POLL_INTERVAL),
+            None if start.elapsed() >= limit => return Ok(PlainEnd::TimedOut),
+            None => {}
         }
-        if checked.elapsed() > MAX_IDLE {
-            checked = Instant::now();
-            let before = std::mem::replace(&mut ticks, cpu_ticks(group));
-            // Runtimes have timers that wake them up.
-            if ticks.abs_diff(before) <= MAX_IDLE.as_secs() {
-                return Ok(PlainEnd::Idle);
-            }
+        let before = std::mem::replace(&mut ticks, cpu_ticks(group));
+        // Runtimes have timers that wake them up.
+        if ticks.abs_diff(before) <= MAX_IDLE.as_secs() {
+            return Ok(PlainEnd::Idle);
         }
     }
 }

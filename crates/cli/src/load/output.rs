@@ -56,11 +56,11 @@ pub fn summary(url: &str, config: &LoadConfig<'_>, outcome: &LoadOutcome, result
         row("bottleneck", bottleneck.sentences());
         bottleneck.figures.iter().for_each(|figure| row("", figure.clone()));
     }
-    results.notes.iter().for_each(|note| row("note", note.chars().map(base::escape::printable).collect()));
+    results.notes.iter().for_each(|note| row("note", base::escape::printable_line(note)));
     for check in results.checks.iter().filter(|check| check.verdict != Verdict::Valid) {
         row(
             if check.verdict == Verdict::Invalid { "FAILED" } else { "UNKNOWN" },
-            check.reason.chars().map(base::escape::printable).collect(),
+            base::escape::printable_line(&check.reason),
         );
     }
     for report::Objective { name, target, measured, standing, reason, .. } in &results.objectives {

@@ -7,10 +7,10 @@ use history::ErrorKind;
 use load::{Control, Tick};
 use report::RunResults;
 use runner::Event;
+use terminal::exit::{CliResult, unwritable};
 use url_load::TickSeries;
 
 use super::LoadOptions;
-use crate::exit::{CliResult, unwritable};
 use crate::metrics::MetricsPublisher;
 
 pub struct LoadWatchers {

@@ -10,24 +10,23 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use base::thread::lock;
 use runner::{Event, Foreground, HostCommand, RunPlan};
 use rustix::process::{Pid, Signal, kill_process};
+use terminal::exit::{CliResult, Exit, usage};
+use terminal::view::{self, View};
 
 use super::RunOptions;
 use super::tee::OutputTee;
-use crate::exit::{CliResult, Exit, usage};
 use crate::test_command::{TEST_NAME, plan_for};
-use crate::view::{self, View};
 
 const SHELLS: [&str; 11] = ["sh", "ash", "bash", "csh", "dash", "fish", "ksh", "nu", "pwsh", "tcsh", "zsh"];
 /// The user sees the command, and can end it.
 pub(super) const NO_TIMEOUT: &str = "8760h";
 /// How long a command may clean up before it gets the next signal.
 const GRACE_PERIOD: Duration = Duration::from_secs(2);
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Starts the system of `target`, runs the command, and stops the system.
 pub fn command(target: &str, words: &[String], options: &RunOptions) -> CliResult {
@@ -142,7 +141,7 @@ impl Foreground for ForegroundCommand {
             end_with(child, &[Signal::HUP, Signal::KILL]);
         } else {
             // Ctrl-C has reached the command too.
-            wait_briefly(child);
+            sut::ends_within(child, GRACE_PERIOD);
             end_with(child, &[Signal::TERM, Signal::KILL]);
         }
         lock(&self.tees).drain(..).for_each(OutputTee::finish);
@@ -160,15 +159,8 @@ fn end_with(child: &mut Child, signals: &[Signal]) {
     for signal in signals {
         if is_running(child) {
             let _ = kill_process(Pid::from_child(child), *signal);
-            wait_briefly(child);
+            sut::ends_within(child, GRACE_PERIOD);
         }
-    }
-}
-
-fn wait_briefly(child: &mut Child) {
-    let deadline = Instant::now() + GRACE_PERIOD;
-    while is_running(child) && Instant::now() < deadline {
-        std::thread::sleep(POLL_INTERVAL);
     }
 }
 

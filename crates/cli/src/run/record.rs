@@ -4,10 +4,11 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use base::escape::shell_word;
 use base::text::counted;
 use import::recorder::{OutgoingRecorder, Recording, RecordingCounts};
 use run::{Event, PlanSource, RunError, RunPlan, RunRequest, Stop};
-use runner::folder::shell_word;
+use terminal::exit::{CliResult, Exit, stop_on_signals, unwritable, usage};
 
 use self::destination::RecordingDestination;
 use self::ports::RecorderPorts;
@@ -15,7 +16,6 @@ use self::session::RecordingSession;
 use super::RunOptions;
 use super::foreground::{ForegroundCommand, NO_TIMEOUT, exec_words};
 use crate::arguments::Setting;
-use crate::exit::{CliResult, Exit, stop_on_signals, unwritable, usage};
 use crate::test_command::{TEST_NAME, plan_for, shell_line};
 
 mod destination;

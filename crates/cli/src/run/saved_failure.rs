@@ -3,16 +3,16 @@
 
 use std::path::Path;
 
+use base::escape::shell_word;
 use experiments::search::follow_child;
 use explore::{Exploration, ExploreSummary};
 use report::RunResults;
 use run::{Event, Folder, PlanSource, RunError, RunPlan};
-use runner::folder::shell_word;
+use terminal::exit::Exit;
 use testbed::child::StopReason;
 use virtual_backend::versions::{self, RunVersions};
 
 use super::{Series, plan_text};
-use crate::exit::Exit;
 use crate::status_line::StatusLine;
 
 /// In the folder of the runs. The user's own searches keep their link `latest`.

@@ -2,9 +2,9 @@
 
 use experiments::search::{FinishedRun, ShrinkStep, VirtualSearch};
 use plan::Document;
+use terminal::exit::Exit;
 
 use super::{Counts, Series, worse};
-use crate::exit::Exit;
 use crate::{exit_of, failed};
 
 /// The setting that makes thread scheduling depend on the seed.

@@ -44,7 +44,7 @@ impl OutputTee {
     pub fn finish(self) {
         drop(self.running);
         if let Ok(Err(error)) = self.thread.join() {
-            crate::output::record(Err(error));
+            terminal::output::record(Err(error));
         }
     }
 
@@ -88,7 +88,7 @@ fn copy(mut source: &File, ended: &PipeReader, shown: &File, mut log: &File) -> 
         // A pseudoterminal reports its end as an error.
         let Ok(length @ 1..) = source.read(&mut buffer) else { break };
         log.write_all(&buffer[..length])?;
-        crate::output::record(show(shown, &buffer[..length]));
+        terminal::output::record(show(shown, &buffer[..length]));
         if has_ended {
             bytes_after_end += length;
         }

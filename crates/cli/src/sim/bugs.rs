@@ -17,9 +17,9 @@ use proto::{Bug, Parameters};
 use reference_system::ObjectWorkload;
 use reference_system::ReferenceProtocol;
 use run::Stop;
+use terminal::exit::{CliResult, Exit, stop_on_signals, unwritable, usage, write_file};
 
 use super::{SHRINK_BUDGET_EVENTS, SimOptions, chosen_protocols, new_search, with_workload};
-use crate::exit::{CliResult, Exit, stop_on_signals, unwritable, usage, write_file};
 
 mod table;
 

@@ -6,9 +6,9 @@ use base::{ByzantineMode, ByzantineModes};
 use history::Function;
 use reference_system::ReferenceProtocol;
 use reference_system::byzantine::{ByzantineTally, NODES};
+use terminal::exit::{CliResult, Exit, usage, write_file};
 
 use super::SimOptions;
-use crate::exit::{CliResult, Exit, usage, write_file};
 
 const DEFAULT_RUNS: u64 = 20;
 

@@ -9,10 +9,10 @@ use base::units::{show_count, show_duration};
 use clap::{Args, ValueEnum};
 use history::Request;
 use proto::{Parameters, Target};
+use terminal::exit::{CliResult, Exit, usage};
 
 use super::SimOptions;
 use crate::arguments::at_least_one;
-use crate::exit::{CliResult, Exit, usage};
 
 /// Options of `sim --exhaustive`.
 #[derive(Args, Debug, Clone)]

@@ -5,11 +5,10 @@ use std::path::{Path, PathBuf};
 
 use ::sim::explore::{Finding, ShrinkResult, diagram};
 use base::draw::{Axis, Chart, Markup, html, markup};
+use base::escape::shell_word;
 use base::units::{show_count, show_duration};
 use local_backend::simulated::search::SearchResult;
-use runner::folder::shell_word;
-
-use crate::exit::{CliResult, write_file};
+use terminal::exit::{CliResult, write_file};
 
 /// The content of a page.
 pub struct SearchReport<'a> {

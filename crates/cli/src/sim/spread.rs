@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use base::draw::{Markup, html};
 use base::units::show_count;
 use epidemic::{Detection, Epidemic, FalsePositives, SPREAD_MODES, expected};
+use terminal::exit::{CliResult, Exit, usage, write_file};
 
 use super::SimOptions;
-use crate::exit::{CliResult, Exit, usage, write_file};
 
 use super::find;
 

@@ -5,8 +5,7 @@ use std::time::{Duration, Instant};
 
 use console::style;
 use experiments::suite::{CaseRecord, CaseStatus, Progress, show_seconds};
-
-use crate::trial::printable;
+use terminal::output::printable;
 
 /// How often the running cases are shown on a terminal, and after how much silence in a log.
 const LIVE_INTERVAL: Duration = Duration::from_millis(200);
@@ -33,7 +32,7 @@ impl ProgressView {
                 let jobs: Vec<String> = jobs.iter().map(|(id, time)| format!("{id} {} s", time.as_secs())).collect();
                 let line = printable(&format!("running, {done} of {total} done: {}", jobs.join(", ")));
                 if self.is_live {
-                    print!("\r\x1b[K{}", console::truncate_str(&line, crate::view::width().saturating_sub(1), "…"));
+                    print!("\r\x1b[K{}", console::truncate_str(&line, terminal::view::width().saturating_sub(1), "…"));
                     let _ = std::io::stdout().flush();
                 } else {
                     println!("{line}");

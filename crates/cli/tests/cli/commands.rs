@@ -49,11 +49,7 @@ fn nobody_has_to_read_to_the_end() {
 
 #[test]
 fn version_is_the_package_version() {
-    check(
-        &["--version"],
-        0,
-        &[concat!("assize ", env!("CARGO_PKG_VERSION")), option_env!("ASSIZE_COMMIT").unwrap_or_default()],
-    );
+    check(&["--version"], 0, &[concat!("assize ", env!("CARGO_PKG_VERSION")), terminal::COMMIT.unwrap_or_default()]);
 }
 
 #[test]

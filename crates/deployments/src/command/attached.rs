@@ -59,9 +59,9 @@ fn parse_endpoints(system: &Table<'_>, endpoints: Vec<String>) -> Option<Vec<End
         system.error("endpoints", "no endpoint is given", "write it like `[\"127.0.0.1:8080\"]`");
         return None;
     }
-    let parsed = endpoints.iter().map(|endpoint| {
-        Endpoint::parse(endpoint).map_err(|(message, help)| system.error("endpoints", message, help)).ok()
-    });
+    let parsed = endpoints
+        .iter()
+        .map(|endpoint| Endpoint::parse(endpoint).map_err(|problem| system.problem("endpoints", problem)).ok());
     // Parses all of them, so that every wrong one is reported.
     let parsed: Vec<Option<Endpoint>> = parsed.collect();
     parsed.into_iter().collect()

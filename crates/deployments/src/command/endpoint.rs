@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use base::Problem;
+
 /// One node, as the plan names it, and every address behind that name: `localhost` has two, and a
 /// server may listen on one only.
 pub(crate) struct Endpoint {
@@ -25,8 +27,8 @@ impl Endpoint {
     /// Reads `host:port`, `http://host:port`, `https://host:port` or `unix:PATH`.
     ///
     /// # Errors
-    /// A message and a hint, if the address is invalid or does not resolve.
-    pub fn parse(text: &str) -> Result<Endpoint, (String, &'static str)> {
+    /// If the address is invalid or does not resolve.
+    pub fn parse(text: &str) -> Result<Endpoint, Problem> {
         let text = text.trim();
         let unix_socket = text.strip_prefix("unix:").map(|path| PathBuf::from(path.strip_prefix("//").unwrap_or(path)));
         // The plan of a finished run is read without its environment, and nobody connects.
@@ -39,7 +41,7 @@ impl Endpoint {
         let url = default_ports.iter().find_map(|(scheme, port)| Some((text.strip_prefix(scheme)?, *port)));
         let host = url.map_or(text, |(rest, _)| rest).trim_end_matches('/');
         if host.contains('/') {
-            return Err((format!("`{text}` has a path"), "write the path into the requests of `[client]`"));
+            return Err(Problem::new(format!("`{text}` has a path"), "write the path into the requests of `[client]`"));
         }
         // A URL may leave out the usual port.
         let addresses = host.to_socket_addrs().or_else(|error| match url {
@@ -57,7 +59,10 @@ impl Endpoint {
                     answering: AtomicUsize::new(0),
                 })
             }
-            _ => Err((format!("`{text}` is not an address that can be resolved"), "write it like `127.0.0.1:8080`")),
+            _ => Err(Problem::new(
+                format!("`{text}` is not an address that can be resolved"),
+                "write it like `127.0.0.1:8080`",
+            )),
         }
     }
 

@@ -9,7 +9,9 @@ use base::NodeId;
 use drivers::http::ResponseMatch;
 use plan::Table;
 use plan::escape::Escape;
-use sut::{CLIENT_PORT, LeaderProbe, LogProbe, NodeCall, NodeStatus, NodeTemplates, Probe, ReadinessProbe, Servers};
+use sut::{
+    CLIENT_PORT, LeaderProbe, LogProbe, NodeCall, NodeStatus, NodeTemplates, Probe, ProbeError, ReadinessProbe, Servers,
+};
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -105,7 +107,7 @@ impl NodeProbes {
         let probe = |check: &Check| match check {
             Check::Command(command) => Some(ReadinessProbe::Command(fill(command))),
             _ => Some(ReadinessProbe::Request(
-                check.request(servers, node, PROBE_TIMEOUT)?.and_then(|passed| passed.map(drop)),
+                check.request(servers, node, PROBE_TIMEOUT)?.and_check(|passed| passed.map(drop)),
             )),
         };
         let logged = |text: &String| {
@@ -125,7 +127,7 @@ impl NodeProbes {
     /// The probe that shows whether this node leads.
     pub fn leader(&self, servers: &Servers<'_>, node: NodeId, fill: &dyn Fn(&str) -> String) -> Option<LeaderProbe> {
         let status =
-            |passed: Result<Vec<u8>, String>| Ok(NodeStatus { leads: passed.is_ok(), ..NodeStatus::default() });
+            |passed: Result<Vec<u8>, ProbeError>| Ok(NodeStatus { leads: passed.is_ok(), ..NodeStatus::default() });
         match self.leader.as_ref()? {
             Check::Command(command) => Some(LeaderProbe::Command(fill(command))),
             check => Some(LeaderProbe::Request(check.request(servers, node, PROBE_TIMEOUT)?.and_then(status))),
@@ -191,12 +193,20 @@ impl Check {
             return (!command.is_empty()).then(|| NodeCall::Command(fill(command)));
         }
         let request = self.request(servers, node, NodeCall::TIMEOUT)?;
-        Some(NodeCall::Request(request.and_then(|response| NodeCall::text(&response?).map(NodeCall::Done))))
+        Some(NodeCall::Request(
+            request
+                .and_then(|response| NodeCall::text(&response.map_err(|error| error.to_string())?).map(NodeCall::Done)),
+        ))
     }
 
     /// The network probe; `None` for a command. Its inner result is the response, or why that did
     /// not match.
-    fn request(&self, servers: &Servers<'_>, node: NodeId, limit: Duration) -> Option<Probe<Result<Vec<u8>, String>>> {
+    fn request(
+        &self,
+        servers: &Servers<'_>,
+        node: NodeId,
+        limit: Duration,
+    ) -> Option<Probe<Result<Vec<u8>, ProbeError>>> {
         let templates = NodeTemplates::new(servers, node).with("{prefix}", servers.site.prefix.clone());
         match self {
             Check::Command(_) => None,
@@ -206,11 +216,11 @@ impl Check {
                 let expect = templates.text(expect).into_bytes();
                 let read = move |response: drivers::http::http1::Response| {
                     Ok(if !matches.names_status() && response.status >= 300 {
-                        Err(format!("{address} answers with status {}", response.status))
+                        Err(ProbeError::Status { address, status: response.status })
                     } else if matches.matches(&response) && contains(&response.body, &expect) {
                         Ok(response.body.to_vec())
                     } else {
-                        Err(unexpected(address, &response.body))
+                        Err(ProbeError::Rejected(unexpected(address, &response.body)))
                     })
                 };
                 Some(drivers::http::probe::request(address, method, &templates.text(path), b"", limit, read))
@@ -224,7 +234,7 @@ impl Check {
                     if !is_rejected && contains(bytes, &expect) {
                         return Some(Ok(Ok(bytes.to_vec())));
                     }
-                    (is_rejected || ended).then(|| Ok(Err(unexpected(address, bytes))))
+                    (is_rejected || ended).then(|| Ok(Err(ProbeError::Rejected(unexpected(address, bytes)))))
                 };
                 Some(Probe::new(address, unescape(&templates.text(send)), limit, read))
             }

@@ -65,8 +65,8 @@ pub fn draft_system(program: ComposeProgram, file: &Path) -> Result<String, Stri
 fn system_for_tests(project: &ComposeProject) -> String {
     let files = Vec::from_iter(project.source.files.iter().map(|file| file.display().to_string()));
     let nodes = DraftedNodes::for_tests(project);
-    let client = client(project, &nodes.shape);
-    let probes = client.split("[client]").next().unwrap_or_default();
+    let client = client(project, &nodes.shape, Platform::Compose);
+    let probes = client.text.split("[client]").next().unwrap_or_default();
     format!("[system]\nkind = \"compose\"\nfile = {}\n{}{probes}", list(&files), nodes.settings())
 }
 
@@ -94,8 +94,15 @@ pub(crate) struct ServiceGuess {
     pub is_application: bool,
     /// The services that faults hit, the most important first.
     pub services: Vec<String>,
-    /// The probes, `[client]`, `[workload]` and `[objectives]`.
-    pub client: String,
+    /// It needs no Docker.
+    pub client: DraftedClient,
+}
+
+/// The probes, `[client]`, `[workload]` and `[objectives]` of a draft.
+pub(crate) struct DraftedClient {
+    pub text: String,
+    /// Whether it has a probe for the leader.
+    pub has_leader: bool,
 }
 
 /// Guesses about services in the format of `docker compose config`. An endpoint that is `stateless`
@@ -106,7 +113,7 @@ pub(crate) fn guess_services(config: &serde_json::Value, stateless: &[&str]) -> 
     let endpoint = shape.endpoints.first().cloned();
     let is_store = shape.product.is_some_and(|product| product.is_store());
     shape.is_application |= !is_store && endpoint.as_ref().is_some_and(|it| stateless.contains(&it.service.as_str()));
-    let client = client(&project, &shape);
+    let client = client(&project, &shape, Platform::Kubernetes);
     Ok(ServiceGuess { endpoint, is_application: shape.is_application, services: shape.services, client })
 }
 
@@ -117,13 +124,32 @@ pub(crate) fn draft(name: &str, project: ComposeProject, folder: &Path) -> Strin
     let nodes = DraftedNodes::new(&project);
     let roles = nodes.roles();
     let head = format!("{HEAD}name = {}\n\n{roles}\n[system]\nkind = \"compose\"\nfile = {file}\n", string(name));
-    let client = client(&project, &nodes.shape);
-    let has_leader = client.lines().any(|line| line.starts_with("leader"));
-    [head, nodes.settings(), client, load_and_faults(&nodes, has_leader)].concat()
+    let client = client(&project, &nodes.shape, Platform::Compose);
+    [head, nodes.settings(), client.text, load_and_faults(&nodes, client.has_leader)].concat()
 }
 
-/// The probes, `[client]`, `[workload]` and `[objectives]`.
-fn client(project: &ComposeProject, shape: &Shape) -> String {
+/// Where the plan of a draft runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Platform {
+    Compose,
+    Kubernetes,
+}
+
+/// The lines of a template that apply. A line may begin with the mark of a condition.
+fn applicable_lines(template: &str, platform: Platform, is_alone: bool) -> impl Iterator<Item = &str> {
+    let conditions = [
+        ("COMPOSE ", platform == Platform::Compose),
+        ("COMPOSE-CLUSTER ", platform == Platform::Compose && !is_alone),
+        ("KUBERNETES ", platform == Platform::Kubernetes),
+    ];
+    template.lines().filter_map(move |line| {
+        let marked = conditions.iter().find_map(|(mark, applies)| Some((line.strip_prefix(mark)?, *applies)));
+        let (text, applies) = marked.unwrap_or((line, true));
+        applies.then_some(text)
+    })
+}
+
+fn client(project: &ComposeProject, shape: &Shape, platform: Platform) -> DraftedClient {
     let template = match shape.product.map(|product| product.template) {
         _ if shape.is_application => APPLICATION,
         None | Some("") => OTHER_PRODUCT,
@@ -149,11 +175,14 @@ fn client(project: &ComposeProject, shape: &Shape) -> String {
     };
     let login = format!("user = {}\ndatabase = {}\n{password}", string(user), string(database));
     let registers = if template.contains("[workload]") { "" } else { REGISTERS };
-    let is_alone = shape.endpoints.len() == 1;
-    let lines = template.lines().filter(|line| !(is_alone && line.starts_with("leader = \"docker")));
+    let lines = Vec::from_iter(applicable_lines(template, platform, shape.endpoints.len() == 1));
     let path = shape.endpoints.first().and_then(|endpoint| healthcheck_path(project, endpoint));
     let request = string(&format!("GET {}", path.unwrap_or("/")));
-    lines.map(|line| line.replace("REQUEST", &request).replace("LOGIN ", &login) + "\n").collect::<String>() + registers
+    let filled = lines.iter().map(|line| line.replace("REQUEST", &request).replace("LOGIN ", &login) + "\n");
+    DraftedClient {
+        text: String::from_iter(filled) + registers,
+        has_leader: lines.iter().any(|line| line.starts_with("leader =")),
+    }
 }
 
 /// The path that a service's healthcheck requests from the endpoint's port. Its query may have a secret.

@@ -70,9 +70,8 @@ fn draft(name: &str, manifests: &Manifests, path: &str) -> Result<String, String
         list(&pods),
         endpoints(&guess, front, manifests),
     );
-    let client = client(&guess);
-    let has_leader = client.lines().any(|line| line.starts_with("leader"));
-    Ok([system, client, SETTINGS.into(), load_and_faults(&guess, front, &behind, has_leader)].concat())
+    let schedule = load_and_faults(&guess, front, &behind, guess.client.has_leader);
+    Ok([system, guess.client.text, SETTINGS.into(), schedule].concat())
 }
 
 /// The Services that send traffic to a workload, those with an address of their own first.
@@ -137,20 +136,6 @@ fn endpoints(guess: &ServiceGuess, front: &Workload, manifests: &Manifests) -> S
     };
     let endpoint = services_of(front, manifests).into_iter().find_map(through_service).unwrap_or(endpoint.to_string());
     format!("{comment}endpoints = {}\n", list(&[endpoint]))
-}
-
-/// The client of a Compose draft, without what needs Docker.
-fn client(guess: &ServiceGuess) -> String {
-    let mut client = String::new();
-    for line in guess.client.lines().filter(|line| !line.contains("docker exec") && !line.contains("healthchecks")) {
-        client += &format!("{line}\n");
-        if guess.is_application && line == "kind = \"http\"" {
-            client +=
-                "# A Service picks a pod for each new connection, so a rollout shows its mistakes only to those.\n";
-            client += "headers = [\"Connection: close\"]\n";
-        }
-    }
-    client
 }
 
 /// One pod of a cluster or of each dependency is deleted. Then the front has an eviction and a rollout.

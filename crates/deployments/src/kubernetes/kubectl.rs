@@ -2,9 +2,9 @@
 
 use std::process::{Command, Stdio};
 
+use base::escape::shell_word;
 use serde_json::Value;
 use sut::MissingDependency;
-use sut::shell::quote_after;
 
 /// `kubectl` with one context. The current context of the user's config is never used.
 #[derive(Clone, Debug)]
@@ -44,13 +44,12 @@ impl Kubectl {
 
     /// The same as a line for a shell, which may run later, in another folder and environment.
     pub fn shell_line(&self, arguments: &[&str]) -> String {
-        let quote = |word: &str| quote_after("", word);
         let files = std::env::var_os("KUBECONFIG").unwrap_or_default();
         let files = std::env::split_paths(&files).filter_map(|file| std::path::absolute(file).ok());
         let files = Vec::from_iter(files.map(|file| file.display().to_string())).join(":");
-        let config = if files.is_empty() { String::new() } else { format!("KUBECONFIG={} ", quote(&files)) };
-        let arguments = Vec::from_iter(arguments.iter().map(|word| quote(word))).join(" ");
-        format!("{config}kubectl --context {} {arguments}", quote(&self.context))
+        let config = if files.is_empty() { String::new() } else { format!("KUBECONFIG={} ", shell_word(&files)) };
+        let arguments = Vec::from_iter(arguments.iter().map(|word| shell_word(word))).join(" ");
+        format!("{config}kubectl --context {} {arguments}", shell_word(&self.context))
     }
 }
 

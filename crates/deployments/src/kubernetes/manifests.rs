@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use base::Problem;
 use serde_json::Value;
 
 use super::kubectl::{Kubectl, read_objects};
@@ -82,13 +83,13 @@ impl Manifests {
     ///
     /// # Errors
     /// If it has no manifests, or `kubectl` refuses one.
-    pub fn load(path: &Path) -> Result<Manifests, String> {
+    pub fn load(path: &Path) -> Result<Manifests, Problem> {
         let mut command = Command::new("kubectl");
         // This removes an annotation that nobody has, and prints the objects.
         command.args(["annotate", "--local", "--output=json", "assize-"]).env("KUBECONFIG", "/dev/null");
         command.args(source_arguments(path)?);
         if let Some(missing) = Kubectl::missing() {
-            return Err(format!("{} is missing; {}", missing.what, missing.hint));
+            return Err(Problem::new(format!("{} is missing", missing.what), missing.hint));
         }
         let objects = read_objects(&mut command)?;
         plan::secret::register(find_secrets(&objects));
@@ -142,10 +143,10 @@ fn autoscaled_minimum(object: &Value) -> Option<(String, u32)> {
 }
 
 /// The arguments with which `kubectl` reads this path.
-fn source_arguments(path: &Path) -> Result<Vec<String>, String> {
+fn source_arguments(path: &Path) -> Result<Vec<String>, Problem> {
     let shown = path.display();
     if !path.exists() {
-        return Err(format!("there is no file or folder `{shown}`"));
+        return Err(format!("there is no file or folder `{shown}`").into());
     }
     if is_kustomize_folder(path) {
         return Ok(vec![format!("--kustomize={shown}")]);
@@ -157,14 +158,16 @@ fn source_arguments(path: &Path) -> Result<Vec<String>, String> {
     for folder in files.iter().filter(|file| *file != path).filter_map(|file| file.parent()) {
         let shown = folder.display();
         if folder.join("Chart.yaml").is_file() {
-            return Err(format!("`{shown}` is a chart; render it with `helm template NAME {shown} > manifests.yaml`"));
+            let hint = format!("render it with `helm template NAME {shown} > manifests.yaml`");
+            return Err(Problem::new(format!("`{shown}` is a chart"), hint));
         }
         if is_kustomize_folder(folder) {
-            return Err(format!("`{shown}` is a Kustomize folder; name it, or the overlay that you want to test"));
+            let hint = "name it, or the overlay that you want to test";
+            return Err(Problem::new(format!("`{shown}` is a Kustomize folder"), hint));
         }
     }
     if files.is_empty() {
-        return Err(format!("`{shown}` has no manifests"));
+        return Err(format!("`{shown}` has no manifests").into());
     }
     // The value of the option is a line of CSV.
     Ok(files.iter().map(|file| format!("--filename=\"{}\"", file.display().to_string().replace('"', "\"\""))).collect())

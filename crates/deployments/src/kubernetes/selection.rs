@@ -1,5 +1,6 @@
 //! Decides which pods and Services are nodes, and where clients connect.
 
+use base::Problem;
 use plan::Table;
 use serde_json::Value;
 
@@ -31,7 +32,7 @@ impl NodeSelection {
     pub(super) fn from_plan(system: &Table<'_>, known: Option<&KnownObjects<'_>>) -> Option<NodeSelection> {
         let expand = |key: &str, name: &str| {
             let names = known.map_or_else(|| Ok(vec![name.to_string()]), |known| known.replicas_named(name));
-            names.map_err(|(message, help)| system.error(key, message, help)).ok()
+            names.map_err(|problem| system.problem(key, problem)).ok()
         };
         let pods: Vec<String> = match system.get::<Vec<String>>("pods") {
             Some(names) => names.iter().map(|name| expand("pods", name)).collect::<Option<Vec<_>>>()?.concat(),
@@ -42,10 +43,7 @@ impl NodeSelection {
             let (name, port) = parse_endpoint(system, &endpoint)?;
             let names = match (name.strip_suffix(SERVICE_SUFFIX), known) {
                 (Some(service), Some(known)) => {
-                    known
-                        .check_service(service, port)
-                        .map_err(|(text, help)| system.error("endpoints", text, help))
-                        .ok()?;
+                    known.check_service(service, port).map_err(|problem| system.problem("endpoints", problem)).ok()?;
                     vec![name.to_string()]
                 }
                 _ => expand("endpoints", name)?,
@@ -90,8 +88,8 @@ fn parse_endpoint<'t>(system: &Table<'_>, text: &'t str) -> Option<(&'t str, u16
 }
 
 impl KnownObjects<'_> {
-    /// The replicas of a workload, or one replica. The error is a message and a hint.
-    fn replicas_named(&self, name: &str) -> Result<Vec<String>, (String, String)> {
+    /// The replicas of a workload, or one replica.
+    fn replicas_named(&self, name: &str) -> Result<Vec<String>, Problem> {
         if let Some(workload) = self.workloads.iter().find(|workload| workload.name == name) {
             return Ok(workload.replicas.clone());
         }
@@ -103,23 +101,26 @@ impl KnownObjects<'_> {
         } else {
             known_names(name, self.workloads.iter().map(|workload| workload.name.as_str()))
         };
-        Err((format!("there is no workload or pod `{name}`"), help))
+        Err(Problem::new(format!("there is no workload or pod `{name}`"), help))
     }
 
-    fn check_service(&self, name: &str, port: u16) -> Result<(), (String, String)> {
+    fn check_service(&self, name: &str, port: u16) -> Result<(), Problem> {
         let Some(service) = self.services.iter().find(|service| name_of(service) == name) else {
-            return Err((
+            return Err(Problem::new(
                 format!("there is no Service `{name}`"),
                 known_names(name, self.services.iter().map(name_of)),
             ));
         };
         if service["spec"]["clusterIP"] == "None" || service["spec"]["type"] == "ExternalName" {
             let help = "name its workload, so that clients connect to each pod";
-            return Err((format!("the Service `{name}` has no address of its own"), help.into()));
+            return Err(Problem::new(format!("the Service `{name}` has no address of its own"), help));
         }
         let ports = Vec::from_iter(items(&service["spec"]["ports"]).iter().map(|entry| entry["port"].to_string()));
         if !ports.contains(&port.to_string()) {
-            return Err((format!("the Service `{name}` has no port {port}"), format!("it has: {}", ports.join(", "))));
+            return Err(Problem::new(
+                format!("the Service `{name}` has no port {port}"),
+                format!("it has: {}", ports.join(", ")),
+            ));
         }
         Ok(())
     }

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use base::NodeId;
+use base::Problem;
 use base::thread::lock;
 use plan::{Document, Table};
 use serde_json::Value;
@@ -87,8 +88,8 @@ pub(super) fn attach(document: &mut Document) {
     document.attach(setting, objects.map(|objects| Value::from(objects).to_string()));
 }
 
-fn list_running(context: Option<String>, namespace: &str, selector: &str) -> Result<Vec<Value>, String> {
-    let context = context.ok_or_else(|| format!("no cluster is named; {}", Kubectl::NAME_THE_CONTEXT))?;
+fn list_running(context: Option<String>, namespace: &str, selector: &str) -> Result<Vec<Value>, Problem> {
+    let context = context.ok_or_else(|| Problem::new("no cluster is named", Kubectl::NAME_THE_CONTEXT))?;
     if selector.trim().is_empty() {
         return Err("an empty selector would take every pod of the namespace".into());
     }
@@ -98,7 +99,7 @@ fn list_running(context: Option<String>, namespace: &str, selector: &str) -> Res
     };
     let pods = list(&["pods", &format!("--selector={selector}")])?;
     if pods.is_empty() {
-        return Err(format!("no pod in `{namespace}` has the labels `{selector}`"));
+        return Err(format!("no pod in `{namespace}` has the labels `{selector}`").into());
     }
     plan::secret::register(find_secrets(&pods));
     Ok([pods, list(&["services"])?].concat())
@@ -175,11 +176,9 @@ fn read_source(system: &Table<'_>) -> Result<Option<(PodSource, Manifests)>, ()>
     };
     let (key, what) = if attached.is_some() { ("selector", "the pods") } else { ("manifests", "the manifests") };
     let Some(json) = system.attached(key) else { return Ok(None) };
-    let objects = json.map_err(String::from).and_then(|json| serde_json::from_str(json).map_err(|it| it.to_string()));
-    let objects = objects.map_err(|reason| {
-        let (reason, help) = reason.split_once("; ").unwrap_or((&reason, ""));
-        system.error(key, format!("{what} cannot be read: {reason}"), help);
-    })?;
+    let objects = json.and_then(|json| serde_json::from_str(json).map_err(|error| error.to_string().into()));
+    let objects = objects
+        .map_err(|Problem { message, hint }| system.error(key, format!("{what} cannot be read: {message}"), hint))?;
     let mut objects = Manifests { objects };
     for (workload, count) in &replicas {
         if !objects.set_replicas(workload, *count) {

@@ -68,7 +68,7 @@ impl ProtocolSettings {
         let _ = client.get::<Vec<String>>("proto_path");
         let schema = client.attached("proto").and_then(|bundle| {
             let help = "`client.proto` is a `.proto` file; `client.proto_path` lists the folders of its imports";
-            let schema = bundle.map_err(str::to_string).and_then(Schema::compile);
+            let schema = bundle.map_err(String::from).and_then(Schema::compile);
             schema.map_err(|reason| client.error("proto", reason, help)).ok()
         });
         let http2 = client.choice("protocol", &[("http1", false), ("http2", true)]).unwrap_or(has_grpc || has_proto);

@@ -204,8 +204,8 @@ impl StepExchange {
                 answer.completion.result = u64::from(status);
             }
             if step.get("take_on_error").is_some() {
-                answer.body =
-                    Datum::map([("result", success(&taken, None, None, &redactor).body)]).recorded_as(answer.body);
+                answer.body = Datum::map([("result", success(&taken, StepRemarks::default(), &redactor).body)])
+                    .recorded_as(answer.body);
             }
             return answer;
         }
@@ -220,11 +220,23 @@ impl StepExchange {
             let excerpt = redactor.excerpt(&response.page);
             return failure(invocation, ErrorKind::Unexpected, &format!("was answered with GraphQL errors: {excerpt}"));
         }
+        let polled_status = (is_polled_status == Some(false)).then(|| status.to_string());
         match mismatch {
             Some(why) if step.get("wrong_is_error").is_some() => {
-                failure(invocation, ErrorKind::Unexpected, &format!("got another answer: {why}"))
+                let mut answer = failure(invocation, ErrorKind::Unexpected, &format!("got another answer: {why}"));
+                if let Some((message, status)) = answer.body.text().zip(polled_status) {
+                    answer.body = Datum::from_error_code(message, &status);
+                }
+                answer
             }
-            _ => success(&taken, mismatch.as_deref(), self.unfollowed_redirect.as_deref(), &redactor),
+            _ => {
+                let remarks = StepRemarks {
+                    mismatch: mismatch.as_deref(),
+                    polled_status: polled_status.as_deref(),
+                    redirect: self.unfollowed_redirect.as_deref(),
+                };
+                success(&taken, remarks, &redactor)
+            }
         }
     }
 }
@@ -244,8 +256,20 @@ fn poll_mismatch(step: &Datum, response: &StepResponse<'_>, redactor: &Redactor)
     response.mismatch(until, step.recorded().get("until")?, redactor)
 }
 
-/// The result of a step that took effect. `mismatch` describes a failed check, and `redirect` one that led nowhere.
-fn success(taken: &Taken, mismatch: Option<&str>, redirect: Option<&str>, redactor: &Redactor) -> Answer {
+/// What was wrong with the response to a step that took effect.
+#[derive(Clone, Copy, Default)]
+struct StepRemarks<'a> {
+    /// Describes a failed check.
+    mismatch: Option<&'a str>,
+    /// The last status of a poll that has waited for another.
+    polled_status: Option<&'a str>,
+    /// Describes a redirect that led nowhere.
+    redirect: Option<&'a str>,
+}
+
+/// The result of a step that took effect.
+fn success(taken: &Taken, remarks: StepRemarks<'_>, redactor: &Redactor) -> Answer {
+    let StepRemarks { mismatch, polled_status, redirect } = remarks;
     let mut completion = Completion::ok(history::NIL);
     if mismatch.is_some() {
         completion.error = ErrorKind::Unexpected;
@@ -254,7 +278,7 @@ fn success(taken: &Taken, mismatch: Option<&str>, redirect: Option<&str>, redact
     let recorded: Vec<_> = took.iter().map(|(name, value)| (name.clone(), redactor.taken(name, value))).collect();
     let body = |took: Vec<(Datum, Datum)>| {
         let took = (!took.is_empty()).then(|| ("took", Datum::map(took)));
-        let remarks = [("wrong", mismatch), ("redirect", redirect)];
+        let remarks = [("wrong", mismatch), (history::ERROR_CODE, polled_status), ("redirect", redirect)];
         let remarks = remarks.into_iter().filter_map(|(name, text)| Some((name, text?.into())));
         let fields: Vec<_> = took.into_iter().chain(remarks).collect();
         if fields.is_empty() { Datum::Nil } else { Datum::map(fields) }

@@ -1,5 +1,6 @@
 //! Chooses the templates for a workload: those of the plan, or else the driver's defaults.
 
+use base::Problem;
 use history::Function;
 use plan::Table;
 use sut::WorkloadNeeds;
@@ -111,13 +112,13 @@ impl Templates<String> {
     }
 
     /// The templates that a workload uses. `parse` gets each text, and whether the plan wrote it.
-    /// Its errors, a message and a hint, are reported to `section`.
+    /// Its errors are reported to `section`.
     pub fn resolve<T>(
         &self,
         section: &Table<'_>,
         (data, needs): (DataType, &WorkloadNeeds<'_>),
         default: fn(DataType, Action) -> Option<&'static str>,
-        parse: impl Fn(&str, bool) -> Result<T, (String, String)>,
+        parse: impl Fn(&str, bool) -> Result<T, Problem>,
     ) -> Templates<T> {
         let mut resolved = Templates::default();
         let used = data.actions(needs.functions);
@@ -130,7 +131,7 @@ impl Templates<String> {
         for action in used.into_iter().chain(delete) {
             let configured = self.get(action).map(String::as_str);
             let missing = || {
-                (
+                Problem::new(
                     format!("the workload `{}` has no default", needs.workload),
                     format!("add `{action}` to `[{}]`", section.path()),
                 )
@@ -141,8 +142,8 @@ impl Templates<String> {
                 .and_then(|text| parse(text, configured.is_some()))
             {
                 Ok(template) => resolved.0[action as usize] = Some(template),
-                Err((message, help)) => {
-                    section.error(action.name(), format!("`{}.{action}`: {message}", section.path()), help);
+                Err(Problem { message, hint }) => {
+                    section.error(action.name(), format!("`{}.{action}`: {message}", section.path()), hint);
                 }
             }
         }
@@ -156,7 +157,7 @@ impl Templates<String> {
 
 /// Checks that a template has exactly the placeholders that its action needs. A wrong template
 /// would make a correct system look faulty.
-fn check_parameters(action: Action, text: &str) -> Result<&str, (String, String)> {
+fn check_parameters(action: Action, text: &str) -> Result<&str, Problem> {
     let needed: &[Parameter] = match action {
         Action::Read | Action::Dequeue | Action::Drain | Action::Generate | Action::Delete => &[],
         Action::Write | Action::Create | Action::Append | Action::Add | Action::Enqueue => &[Parameter::Value],
@@ -169,9 +170,9 @@ fn check_parameters(action: Action, text: &str) -> Result<&str, (String, String)
         match (needed.contains(parameter), text.contains(&placeholder)) {
             // `add` may omit `{value}`, as with `INCR`.
             (true, false) if action != Action::Add => {
-                return Err((format!("`{placeholder}` is missing"), "add it".into()));
+                return Err(Problem::new(format!("`{placeholder}` is missing"), "add it"));
             }
-            (false, true) => return Err((format!("`{action}` has no `{placeholder}`"), "take it out".into())),
+            (false, true) => return Err(Problem::new(format!("`{action}` has no `{placeholder}`"), "take it out")),
             _ => {}
         }
     }

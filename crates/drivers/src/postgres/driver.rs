@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::native::{Action, ConnectionSettings, DataType, RoutingClient, Templates};
+use base::Problem;
 use history::Invocation;
 use plan::{Scalar, Table};
 use proto::Target;
@@ -82,7 +83,7 @@ impl PostgresSettings {
         for text in self.configured_setup.clone().unwrap_or_else(default) {
             match parse(&text, self.configured_setup.is_some()).and_then(Statement::without_parameters) {
                 Ok(statement) => self.setup.push(statement),
-                Err((message, help)) => sql.error("setup", format!("`client.sql.setup`: {message}"), help),
+                Err(Problem { message, hint }) => sql.error("setup", format!("`client.sql.setup`: {message}"), hint),
             }
         }
     }

@@ -1,9 +1,8 @@
 //! Decides what an error or a warning of the server says about a transaction. The codes are those
 //! of the appendix "PostgreSQL Error Codes".
 
-use crate::native::error_answer;
 use fallible_iterator::FallibleIterator as _;
-use history::{Answer, Completion, ErrorKind};
+use history::{Answer, Completion, Datum, ErrorKind};
 use postgres_protocol::message::backend::ErrorFields;
 
 /// The fields of an `ErrorResponse` or a `NoticeResponse` that matter here.
@@ -68,7 +67,7 @@ impl ServerError {
         let outcome = if may_commit && !self.is_rollback() { Completion::info } else { Completion::fail };
         // Conflicts count as served requests, so an `info` outcome must not have that error kind.
         let is_open_conflict = self.kind() == ErrorKind::Conflict && may_commit && !self.is_rollback();
-        error_answer(outcome(if is_open_conflict { ErrorKind::Unavailable } else { self.kind() }), &self.text())
+        self.with_code(outcome(if is_open_conflict { ErrorKind::Unavailable } else { self.kind() }), "")
     }
 
     /// The answer if this is the warning that a commit has stopped waiting for its synchronous
@@ -76,7 +75,7 @@ impl ServerError {
     pub fn unreplicated_commit(&self) -> Option<Answer> {
         let is_cancelled =
             self.routine == "SyncRepWaitForLSN" || self.message.contains("wait for synchronous replication");
-        is_cancelled.then(|| error_answer(Completion::info(ErrorKind::Unavailable), &self.text()))
+        is_cancelled.then(|| self.with_code(Completion::info(ErrorKind::Unavailable), ""))
     }
 
     /// The answer if this error ends a login.
@@ -90,6 +89,10 @@ impl ServerError {
             _ if self.message.contains("startup parameter") => (ErrorKind::Other, "; check `client.settings`"),
             _ => (self.kind(), ""),
         };
-        error_answer(Completion::fail(kind), &format!("{}{hint}", self.text()))
+        self.with_code(Completion::fail(kind), hint)
+    }
+
+    fn with_code(&self, completion: Completion, hint: &str) -> Answer {
+        Answer { completion, body: Datum::from_error_code(&format!("{}{hint}", self.text()), &self.code) }
     }
 }

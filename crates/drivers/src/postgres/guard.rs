@@ -3,6 +3,7 @@
 //! It accepts a small part of SQL, in which every change names its table. That stops mistakes. It
 //! cannot see what a view or an operator of the database does; only privileges can stop that.
 
+use base::Problem;
 use plan::template::placeholders;
 
 use crate::postgres::statement::table_name;
@@ -16,12 +17,12 @@ const HARMLESS_CALLS: &str = "all and any array array_agg array_append array_cat
     limit materialized max min not nullif numeric on or returning row select set string_agg sum then union unique \
     unnest using values varchar when where with";
 
-/// Refuses a statement that might change something outside the prefix, with a message and a hint.
-pub(crate) fn check(sql: &str) -> Result<(), (String, String)> {
+/// Refuses a statement that might change something outside the prefix.
+pub(crate) fn check(sql: &str) -> Result<(), Problem> {
     tokenize(sql).and_then(|tokens| check_tokens(&tokens.iter().map(String::as_str).collect::<Vec<_>>())).map_err(
         |cause| {
             let help = "change only `{table}` or `{table.NAME}`; or let the run start the servers (`system.start`)";
-            (format!("{cause} might change other data of a running cluster than the run's own"), help.into())
+            Problem::new(format!("{cause} might change other data of a running cluster than the run's own"), help)
         },
     )
 }

@@ -5,6 +5,7 @@ use std::hash::Hasher as _;
 
 use crate::native::{Action, DataType, Parameter};
 use base::Fingerprint;
+use base::Problem;
 use plan::template::{DoubledBraces, Template, placeholders};
 
 /// The default `create table` statement for a data type.
@@ -71,9 +72,9 @@ const MAX_PREFIX_BYTES: usize = 47;
 const MAX_NAME_BYTES: usize = 16;
 
 impl Statement {
-    pub fn parse(text: &str) -> Result<Statement, (String, String)> {
+    pub fn parse(text: &str) -> Result<Statement, Problem> {
         if text.contains('\0') || text.trim().is_empty() {
-            return Err(("it is not a statement".into(), "write one, without NUL characters".into()));
+            return Err(Problem::new("it is not a statement", "write one, without NUL characters"));
         }
         for placeholder in placeholders(text).filter(|placeholder| table_name(placeholder.name()).is_none()) {
             let is_quoted = placeholder.before().matches('\'').count() % 2 == 1;
@@ -86,7 +87,7 @@ impl Statement {
                 ),
                 _ => continue,
             };
-            return Err((format!("`{}` {problem}", placeholder.as_str()), help.into()));
+            return Err(Problem::new(format!("`{}` {problem}", placeholder.as_str()), help));
         }
         let mut parameters = Vec::new();
         let template = Template::parse(text, DoubledBraces::Literal, |placeholder| {
@@ -103,10 +104,10 @@ impl Statement {
     }
 
     /// Returns the statement, or an error if it has bound parameters.
-    pub fn without_parameters(self) -> Result<Statement, (String, String)> {
+    pub fn without_parameters(self) -> Result<Statement, Problem> {
         match self.parameters.first() {
             Some(parameter) => {
-                Err((format!("there is no `{{{}}}` before the load", parameter.name()), "take it out".into()))
+                Err(Problem::new(format!("there is no `{{{}}}` before the load", parameter.name()), "take it out"))
             }
             None => Ok(self),
         }

@@ -1,6 +1,7 @@
 //! Command templates: their syntax, their defaults, and their encoding.
 
 use crate::native::{Action, DataType, Parameter, Step};
+use base::Problem;
 use plan::template::{DoubledBraces, Template};
 
 /// The default command for an action.
@@ -42,12 +43,12 @@ pub(crate) struct Command {
 
 impl Command {
     /// Splits a text into words. A word in quotes may have spaces, and has no placeholders.
-    pub fn parse(text: &str) -> Result<Command, (String, String)> {
+    pub fn parse(text: &str) -> Result<Command, Problem> {
         let mut words = Vec::new();
         let mut rest = text.trim();
         while let Some(first) = rest.chars().next() {
             let (word, after) = if matches!(first, '"' | '\'') {
-                let unclosed = || (format!("the quote {first} is not closed"), "close it".to_string());
+                let unclosed = || Problem::new(format!("the quote {first} is not closed"), "close it");
                 let (word, after) = rest[1..].split_once(first).ok_or_else(unclosed)?;
                 (quoted_word(word)?, after)
             } else {
@@ -58,7 +59,7 @@ impl Command {
             rest = after.trim_start();
         }
         let name = words.first().map(|word| word.sample().to_ascii_uppercase());
-        Ok(Command { name: name.ok_or(("it is empty".into(), "write a command like `GET {key}`".into()))?, words })
+        Ok(Command { name: name.ok_or(Problem::new("it is empty", "write a command like `GET {key}`"))?, words })
     }
 
     /// Whether it runs a script, which is not rolled back after an error.
@@ -82,18 +83,18 @@ impl Command {
     }
 }
 
-fn bare_word(word: &str) -> Result<Template<Parameter>, (String, String)> {
+fn bare_word(word: &str) -> Result<Template<Parameter>, Problem> {
     if let Some(unknown) = plan::template::placeholders(word).find(|found| Parameter::find(found.name()).is_none()) {
         let help = "known: `{key}`, `{value}`, `{expected}`, `{from}`, `{to}`, `{amount}`";
-        return Err((format!("there is no placeholder `{}`", unknown.as_str()), help.into()));
+        return Err(Problem::new(format!("there is no placeholder `{}`", unknown.as_str()), help));
     }
     Ok(Template::parse(word, DoubledBraces::Literal, |found| Parameter::find(found.name())))
 }
 
-fn quoted_word(word: &str) -> Result<Template<Parameter>, (String, String)> {
+fn quoted_word(word: &str) -> Result<Template<Parameter>, Problem> {
     if let Some(known) = plan::template::placeholders(word).find(|found| Parameter::find(found.name()).is_some()) {
         let help = "write it as a word of its own; a script finds it in `KEYS` or `ARGV`";
-        return Err((format!("`{}` is inside quotes", known.as_str()), help.into()));
+        return Err(Problem::new(format!("`{}` is inside quotes", known.as_str()), help));
     }
     Ok(Template::parse(word, DoubledBraces::Literal, |_| None))
 }

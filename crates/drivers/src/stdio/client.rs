@@ -138,7 +138,7 @@ impl StdioClient {
         // Keeps an error text that is not one of our error kinds.
         let with_reason = |completion| Answer {
             completion,
-            body: reason.filter(|_| error.is_none()).map(Datum::from).unwrap_or_default(),
+            body: reason.filter(|_| error.is_none()).map(|reason| error_body(reason, reply)).unwrap_or_default(),
         };
         match reply.get("outcome").and_then(Datum::text) {
             // Our own client programs serve these objects.
@@ -157,6 +157,13 @@ impl StdioClient {
             _ => malformed(line, "says no `outcome`"),
         }
     }
+}
+
+/// The body of an answer that is not `ok`, with the response that has caused the error if the reply has one.
+pub(super) fn error_body(message: &str, reply: &Datum) -> Datum {
+    let status = reply.get("status").and_then(Datum::integer).and_then(|status| u16::try_from(status).ok());
+    let response = reply.get("response").and_then(Datum::text).unwrap_or_default();
+    status.map_or_else(|| message.into(), |status| Datum::from_error_response(message, status, response))
 }
 
 fn malformed(line: &str, problem: &str) -> Answer {

@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use base::escape::shell_word;
 use history::{Answer, Completion, Datum, ErrorKind, Invocation};
-use sut::{ModelCommand, shell};
+use sut::ModelCommand;
 
 use crate::stdio::interpreter::PythonLookup;
 use crate::stdio::python;
@@ -35,7 +36,7 @@ pub fn python_model(script: &str) -> ModelCommand {
 }
 
 pub(crate) fn model_command(python: &PythonLookup, script: &str) -> ModelCommand {
-    let [python, script] = [python.program(), script].map(|word| shell::quote_after("", word));
+    let [python, script] = [python.program(), script].map(shell_word);
     // The order of sets must be the same in every check.
     let environment = r#"export PYTHONHASHSEED=0 PYTHONPATH="$1${PYTHONPATH:+:$PYTHONPATH}""#;
     let mut model = ModelCommand::new(format!(r#"{environment}; exec {python} -B "$1/{PACKAGE}" {script}"#));
@@ -63,7 +64,7 @@ pub(crate) fn answer(reply: &Datum) -> Option<Answer> {
         return Some(Answer::ok(Datum::map([value].into_iter().chain(of_library))));
     }
     let mistake = reply.get("error")?.text()?.strip_prefix("malformed: ")?;
-    Some(Answer { completion: Completion::info(ErrorKind::Malformed), body: mistake.into() })
+    Some(Answer { completion: Completion::info(ErrorKind::Malformed), body: super::client::error_body(mistake, reply) })
 }
 
 fn named_field(map: &Datum, name: &'static str) -> Option<(&'static str, Datum)> {

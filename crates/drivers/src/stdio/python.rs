@@ -3,9 +3,10 @@
 
 use std::path::{Path, PathBuf};
 
+use base::escape::shell_word;
 use plan::Table;
 use plan::reference::{Field, Section, field};
-use sut::{MissingDependency, ModelCommand, NodeTemplates, REQUIREMENT_FIELDS, Requirement, Servers, shell};
+use sut::{MissingDependency, ModelCommand, NodeTemplates, REQUIREMENT_FIELDS, Requirement, Servers};
 
 use crate::stdio::arguments::ClientArguments;
 use crate::stdio::custom;
@@ -57,12 +58,11 @@ impl PythonClient {
         let script = if self.built_in.is_some() { folder.join("client.py") } else { PathBuf::from(&self.script) };
         let python = self.python.program();
         let [folder, python, script, prefix] =
-            [&*folder.to_string_lossy(), python, &script.to_string_lossy(), &servers.site.prefix]
-                .map(|word| shell::quote_after("", word));
+            [&*folder.to_string_lossy(), python, &script.to_string_lossy(), &servers.site.prefix].map(shell_word);
         let arguments =
             format!("--address={{addr}} --peers={{peers}} --process={{process}} {}", self.arguments.template());
         let module_folders = self.python.module_folders().iter();
-        let more: String = module_folders.map(|it| format!(":{}", shell::quote_after("", it))).collect();
+        let more: String = module_folders.map(|it| format!(":{}", shell_word(it))).collect();
         let path = format!("PYTHONPATH={folder}{more}");
         let script = if self.has_own_operations { format!("{folder}/{} {script}", custom::PACKAGE) } else { script };
         let exports = templates.command(&self.arguments.exports());

@@ -7,14 +7,13 @@
 use std::ffi::OsStr;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
+
+use testbed::UndoShell;
 
 use crate::bisect::request::BisectError;
 
 const PREFIX: &str = "assize-bisect-";
-
-/// Clean-up script; its arguments are assize and the worktrees. The pause lets a run finish.
-const WATCHDOG: &str = r#"read _; sleep 1; "$0" clean; for tree; do git worktree remove --force --force "$tree"; done"#;
 
 /// The two worktree paths, in a temporary folder.
 pub(crate) struct Worktrees {
@@ -23,7 +22,7 @@ pub(crate) struct Worktrees {
     /// Where the good revision is built, to compare speed with.
     pub baseline: PathBuf,
     guard: testbed::Guard,
-    watchdog: Child,
+    watchdog: UndoShell,
 }
 
 impl Worktrees {
@@ -38,9 +37,14 @@ impl Worktrees {
         std::fs::create_dir(&folder).map_err(|error| base::io_error::at(&folder, error))?;
         let candidate = folder.join("candidate");
         let baseline = folder.join("baseline");
-        let mut shell = Command::new("sh");
-        shell.args(["-c", WATCHDOG]).args([assize, &candidate, &baseline]).process_group(0);
-        let watchdog = shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+        let repository = std::env::current_dir()?;
+        let watchdog = UndoShell::start_with("", |shell| _ = shell.current_dir(repository))?;
+        // The pause lets a run finish.
+        watchdog.on_exit(&["sleep", "1"])?;
+        watchdog.on_exit(&[&assize.to_string_lossy(), "clean"])?;
+        for tree in [&candidate, &baseline] {
+            watchdog.on_exit(&["git", "worktree", "remove", "--force", "--force", &tree.to_string_lossy()])?;
+        }
         Ok(Worktrees { candidate, baseline, guard, watchdog })
     }
 
@@ -63,8 +67,7 @@ impl Drop for Worktrees {
     fn drop(&mut self) {
         self.guard.undo();
         let _ = forget_missing();
-        let _ = self.watchdog.kill();
-        let _ = self.watchdog.wait();
+        self.watchdog.cancel();
     }
 }
 

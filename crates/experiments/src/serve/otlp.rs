@@ -94,12 +94,8 @@ impl Drop for OtlpPusher {
         // The child ends with its input.
         self.queue = None;
         self.feeder = None;
-        let deadline = Instant::now() + MAX_FLUSH;
-        while matches!(self.child.try_wait(), Ok(None)) {
-            if Instant::now() >= deadline {
-                let _ = self.child.kill();
-            }
-            std::thread::sleep(Duration::from_millis(5));
+        if !sut::ends_within(&mut self.child, MAX_FLUSH) {
+            let _ = self.child.kill().and_then(|()| self.child.wait());
         }
     }
 }

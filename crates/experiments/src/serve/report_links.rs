@@ -2,8 +2,8 @@
 //! runs folder may have moved, and other runs may have been removed.
 
 use base::draw::{Markup, html, markup};
+use base::escape::shell_word;
 use percent_encoding::percent_decode_str;
-use runner::folder::shell_word;
 
 use crate::run_index::IndexedRun;
 use crate::serve::files::PrivateFiles;

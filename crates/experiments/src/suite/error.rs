@@ -5,7 +5,9 @@ use std::fmt;
 /// Why a suite cannot be run or evaluated.
 #[derive(Debug)]
 pub enum SuiteError {
-    /// The suite, a plan or a patch is invalid. The text includes the location and `error:`.
+    /// The suite or a plan has mistakes at these places.
+    Plan(plan::Diagnostics),
+    /// The suite, a plan or a patch is invalid in another way.
     BadData(String),
     /// A file does not exist.
     NotFound(String),
@@ -23,6 +25,7 @@ impl fmt::Display for SuiteError {
             Self::BadData(text) | Self::NotFound(text) | Self::Usage(text) | Self::Unavailable(text) => {
                 f.write_str(text.trim_end())
             }
+            Self::Plan(diagnostics) => f.write_str(diagnostics.to_string().trim_end()),
             Self::Interrupted => f.write_str("interrupted"),
         }
     }
@@ -38,6 +41,6 @@ impl From<std::io::Error> for SuiteError {
 
 impl From<plan::Diagnostics> for SuiteError {
     fn from(diagnostics: plan::Diagnostics) -> SuiteError {
-        SuiteError::BadData(diagnostics.to_string())
+        SuiteError::Plan(diagnostics)
     }
 }

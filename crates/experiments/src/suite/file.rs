@@ -95,7 +95,7 @@ impl Suite {
         }
         document.finish()?;
         if cases.is_empty() && matrices.is_empty() {
-            let text = format!("error: `{}` has no cases; add a `[[case]]` or a `[matrix]`", file.display());
+            let text = format!("`{}` has no cases; add a `[[case]]` or a `[matrix]`", file.display());
             return Err(SuiteError::BadData(text));
         }
         let warnings = document.warnings().list.iter().map(|it| format!("{}; {}", it.message, it.help)).collect();

@@ -63,7 +63,7 @@ pub struct Job {
 impl Job {
     /// Reads the plan of a case. `suite` is the file that names it.
     pub(crate) fn prepare(case: &Case, suite: &Path) -> Result<Job, SuiteError> {
-        let in_case = |text: &str| SuiteError::BadData(format!("error: in the case `{}`: {text}", case.id));
+        let in_case = |text: &str| SuiteError::BadData(format!("in the case `{}`: {text}", case.id));
         let settings = &case.settings;
         let target = settings
             .target

@@ -96,7 +96,7 @@ impl Matrix {
             chosen = self.greedy(0, &(0..count).map(cost).collect::<Result<Vec<_>, _>>()?, budget);
         }
         if chosen.is_empty() {
-            return Err(SuiteError::BadData(format!("error: no case of `{}` fits into its `budget`", self.id)));
+            return Err(SuiteError::BadData(format!("no case of `{}` fits into its `budget`", self.id)));
         }
         chosen.sort_unstable();
         Ok(chosen.into_iter().map(|index| &self.combinations[index]).collect())

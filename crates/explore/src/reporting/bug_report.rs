@@ -3,9 +3,9 @@
 
 use std::path::Path;
 
+use base::escape::shell_word;
 use report::AnomalyType::{BrokenRule, IgnoredPrecondition, ListMismatch, RequestRace, StaleCache};
 use report::{FindingCategory, FindingKind, RunResults};
-use runner::folder::shell_word;
 use virtual_backend::RECENT_CALLS_FILE;
 
 use crate::case::{Case, DrawnFault};
@@ -149,7 +149,7 @@ fn section(title: &str, lines: &[String]) -> String {
 
 /// An indented block has no end mark that a line could imitate.
 fn block(lines: &[String]) -> String {
-    let indented = |line: &String| format!("    {}\n", String::from_iter(line.chars().map(base::escape::printable)));
+    let indented = |line: &String| format!("    {}\n", base::escape::printable_line(line));
     String::from_iter(lines.iter().map(indented)) + "\n"
 }
 

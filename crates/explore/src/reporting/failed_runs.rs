@@ -4,8 +4,9 @@ use std::fs;
 use std::path::Path;
 
 use base::draw::{Markup, html, markup};
+use base::escape::shell_word;
 use run::RunError;
-use runner::folder::{shell_word, short_path};
+use runner::folder::short_path;
 use serde::Serialize;
 
 use crate::reporting::failure::{Failure, plan_text};

@@ -205,7 +205,7 @@ pub(super) fn plan_text(
     comments: &[String],
 ) -> Result<SavedPlan, RunError> {
     let case = &run.case;
-    let comment = |line: &String| format!("# {}\n", line.chars().map(base::escape::printable).collect::<String>());
+    let comment = |line: &String| format!("# {}\n", base::escape::printable_line(line));
     let title = format!("Found by `assize explore` {}: {headline}", base::release::description());
     let max_calls = if run.has_symptom(FindingKind::Livelock) { case.max_calls } else { None };
     let saved = plan.render_for_saving(&Case { max_calls, ..case.clone() }, &run.failure.versions)?;

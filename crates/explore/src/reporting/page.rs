@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 
 use base::draw::{Axis, Chart, Markup, html, markup};
+use base::escape::shell_word;
 use report::{Finding, RunResults};
-use runner::folder::shell_word;
 
 use crate::reporting::failure::Failure;
 use crate::reporting::summary::{ExploreSummary, counted};

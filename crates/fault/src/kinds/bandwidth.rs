@@ -3,7 +3,7 @@
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
 use crate::packet::PacketRule;
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 use base::units::parse_size;
 use plan::reference::field;
 use plan::{FromValue, Item, Table, ValueError};
@@ -21,6 +21,7 @@ pub static BANDWIDTH: FaultKind = FaultKind {
     reveals: "heartbeats stuck behind bulk data, followers that never catch up, send buffers that grow without limit",
     evidence: "packets were sent at that rate on an affected link; those that queued or were dropped are counted",
     phrase: Some("the bandwidth was limited{options} on {links}"),
+    impact: FaultImpact::Other,
     needs: &[Requirement::LinkRules],
     options: &[
         field(

@@ -3,7 +3,7 @@
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
 use crate::machine::MachineRule;
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 use base::Rng;
 use plan::reference::field;
 use plan::{Share, Table};
@@ -21,6 +21,7 @@ pub static CLOCK: FaultKind = FaultKind {
               early",
     evidence: "the node's clock was read and was off by that amount",
     phrase: None,
+    impact: FaultImpact::Other,
     needs: &[Requirement::Clock],
     options: &[
         field(

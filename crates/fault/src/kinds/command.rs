@@ -3,7 +3,7 @@
 
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 use plan::Table;
 use plan::reference::{Section, field};
 use std::fmt;
@@ -18,6 +18,7 @@ pub(crate) static COMMAND: FaultKind = FaultKind {
     evidence: "`prove` failed before `inject`, succeeded after it, and failed again after `heal`",
     // A command may take a node down, so random schedules must leave a majority alone.
     phrase: None,
+    impact: FaultImpact::Other,
     needs: &[Requirement::ProcessControl],
     options: SECTION.fields,
     read: |_| None,

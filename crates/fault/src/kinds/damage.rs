@@ -2,7 +2,7 @@
 
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 use plan::Table;
 use plan::reference::{Field, field};
 use std::fmt;
@@ -23,6 +23,7 @@ pub static FLIP_BIT: FaultKind = FaultKind {
     reveals: "missing checksums, corrupt data that is served or replicated, a damaged log entry that is taken for the end of the log",
     evidence: "the process was seen dead, and which bit of which file was flipped",
     phrase: Some("a bit was flipped in a file{options} of {nodes}"),
+    impact: FaultImpact::PartialLoss,
     needs: &[Requirement::ProcessControl, Requirement::Disk],
     options: OPTIONS,
     read: |table| FileDamage::from_plan(DamageKind::FlipBit, table),
@@ -37,6 +38,7 @@ pub static TRUNCATE_FILE: FaultKind = FaultKind {
     reveals: "nodes that vote or serve with a log that has lost committed entries, recovery that trusts a short file",
     evidence: "the process was seen dead, and which file was truncated to which length",
     phrase: Some("a file{options} of {nodes} was truncated"),
+    impact: FaultImpact::PartialLoss,
     needs: &[Requirement::ProcessControl, Requirement::Disk],
     options: OPTIONS,
     read: |table| FileDamage::from_plan(DamageKind::Truncate, table),

@@ -3,7 +3,7 @@
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
 use crate::link::LinkRule;
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 use base::units::show_duration;
 use plan::reference::field;
 use std::fmt;
@@ -18,6 +18,7 @@ pub static DELAY: FaultKind = FaultKind {
     reveals: "elections without a failure, pipelines that stall, leases and time-outs shorter than a round trip",
     evidence: "messages were delayed on an affected link",
     phrase: Some("traffic was delayed{options} on {links}"),
+    impact: FaultImpact::Delay,
     needs: &[Requirement::LinkRules],
     options: &[
         field("delay", "duration", "`50ms`; 10 to 200 ms in a random schedule", "how long each message is delayed"),

@@ -9,7 +9,7 @@ use plan::reference::field;
 
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect, FaultSpec};
-use crate::registry::FaultKind;
+use crate::registry::{FaultImpact, FaultKind};
 
 /// The targets cannot look up names.
 pub static DNS: FaultKind = FaultKind {
@@ -19,6 +19,7 @@ pub static DNS: FaultKind = FaultKind {
     reveals: "timeouts that do not cover the lookup, failures that stay in a cache, exits after one failed lookup",
     evidence: "how many queries it has hit",
     phrase: Some("name lookups were disturbed{options} for {nodes}"),
+    impact: FaultImpact::Other,
     needs: &[],
     options: &[field(
         "answer",

@@ -3,7 +3,7 @@
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
 use crate::packet::PacketRule;
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 use plan::reference::{default_of, field};
 use plan::{Share, Table};
 use std::fmt;
@@ -17,6 +17,7 @@ pub static DUPLICATE: FaultKind = FaultKind {
     reveals: "protocols over UDP that apply a message twice, or count one vote as two",
     evidence: "packets were duplicated on an affected link",
     phrase: Some("packets were duplicated{options} on {links}"),
+    impact: FaultImpact::Other,
     needs: &[Requirement::LinkRules],
     options: &[field(
         "duplicate",

@@ -4,7 +4,7 @@
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
 use crate::machine::MachineRule;
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 use std::fmt;
 use std::sync::Arc;
 
@@ -16,6 +16,7 @@ pub static FAILING_DISK: FaultKind = FaultKind {
     reveals: "ignored disk errors, a failed `fsync` that is retried as if nothing had been lost, acknowledgements of what was never written, leaders that stay leader but can do nothing",
     evidence: "how many calls failed",
     phrase: Some("the disk of {nodes} returned errors"),
+    impact: FaultImpact::Other,
     needs: &[Requirement::Disk],
     options: &[],
     read: |_| Some(Arc::new(FailingDisk)),

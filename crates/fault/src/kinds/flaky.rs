@@ -4,7 +4,7 @@
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
 use crate::link::LinkRule;
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 use base::units::show_duration;
 use plan::Share;
 use plan::reference::field;
@@ -20,6 +20,7 @@ pub static FLAKY: FaultKind = FaultKind {
     reveals: "elections that never settle, retries that are applied twice, a late response mistaken for that of a newer request",
     evidence: "messages were dropped or delayed on a link of the node; the report counts both",
     phrase: Some("packets were lost and delayed{options} on {links}"),
+    impact: FaultImpact::Other,
     needs: &[Requirement::LinkRules],
     options: &[
         field(

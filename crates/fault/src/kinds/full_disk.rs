@@ -3,7 +3,7 @@
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
 use crate::machine::MachineRule;
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 use std::fmt;
 use std::sync::Arc;
 
@@ -16,6 +16,7 @@ pub static FULL_DISK: FaultKind = FaultKind {
               nodes that never come back",
     evidence: "the disk of the node was seen in that state",
     phrase: Some("the disk of {nodes} was full"),
+    impact: FaultImpact::Other,
     needs: &[Requirement::Disk],
     options: &[],
     read: |_| Some(Arc::new(FullDisk)),

@@ -3,7 +3,7 @@
 
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
-use crate::registry::{FaultKind, FaultVariant};
+use crate::registry::{FaultImpact, FaultKind, FaultVariant};
 use plan::reference::field;
 use plan::{DurationRange, Share, Table};
 use std::any::Any;
@@ -20,6 +20,7 @@ pub static HOLD: FaultKind = FaultKind {
               is published in two steps",
     evidence: "how many threads entered the functions, and how many were held",
     phrase: Some("threads of {nodes} were delayed{options}"),
+    impact: FaultImpact::HeldThreads,
     needs: &[],
     options: &[
         field(

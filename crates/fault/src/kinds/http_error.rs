@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::fault::FaultEffect;
 use crate::flow::FlowFault;
 use crate::http::RequestLine;
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 
 /// Answers HTTP requests to the targets with an error.
 pub static HTTP_ERROR: FaultKind = FaultKind {
@@ -21,6 +21,7 @@ pub static HTTP_ERROR: FaultKind = FaultKind {
     reveals: "retries that are applied twice, a 5xx that is taken for a rollback, a status that nobody checks",
     evidence: "how many requests got the status, or that the traffic was not plain HTTP/1.1",
     phrase: Some("HTTP errors were injected{options} on {links}"),
+    impact: FaultImpact::ErrorResponse,
     needs: &[Requirement::LinkRules],
     options: &[
         field("status", "whole number", "`503`", "the status of the response, from 400 to 599"),

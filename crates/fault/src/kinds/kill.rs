@@ -2,7 +2,7 @@
 
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 use std::fmt;
 use std::sync::Arc;
 
@@ -16,6 +16,7 @@ pub static KILL: FaultKind = FaultKind {
               replays too much or too little",
     evidence: "the process was seen dead, and alive under another id afterwards",
     phrase: Some("{nodes} {was} killed"),
+    impact: FaultImpact::Crash,
     needs: &[Requirement::ProcessControl],
     options: &[],
     read: |_| Some(Arc::new(Kill)),

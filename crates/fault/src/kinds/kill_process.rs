@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
-use crate::registry::FaultKind;
+use crate::registry::{FaultImpact, FaultKind};
 
 /// `kill -9` of one child process.
 pub static KILL_PROCESS: FaultKind = FaultKind {
@@ -16,6 +16,7 @@ pub static KILL_PROCESS: FaultKind = FaultKind {
     reveals: "jobs that die with their worker, locks that a dead process keeps, workers that nobody replaces",
     evidence: "the name of the process",
     phrase: Some("a process of {nodes} was killed"),
+    impact: FaultImpact::PartialLoss,
     needs: &[],
     options: &[],
     read: |_| Some(Arc::new(KillProcess)),

@@ -10,7 +10,7 @@ use plan::reference::field;
 
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 
 /// The targets' outgoing messages are tampered with.
 pub static LIE: FaultKind = FaultKind {
@@ -21,6 +21,7 @@ pub static LIE: FaultKind = FaultKind {
     reveals: "protocols that trust every message: most do, and promise nothing when a server lies (`pbft-kv` does)",
     evidence: "how many messages were tampered with, and how many of those a recipient acted on",
     phrase: None,
+    impact: FaultImpact::Other,
     needs: &[Requirement::ProcessControl],
     options: &[field(
         "how",

@@ -3,7 +3,7 @@
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
 use crate::link::LinkRule;
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 use plan::Share;
 use plan::reference::field;
 use std::fmt;
@@ -17,6 +17,7 @@ pub static LOSS: FaultKind = FaultKind {
     reveals: "protocols that count on every message: a lost reply that is never requested again, a missing retry",
     evidence: "messages were dropped on a link with loss",
     phrase: Some("packets were lost{options} on {links}"),
+    impact: FaultImpact::Other,
     needs: &[Requirement::LinkRules],
     options: &[field(
         "loss",

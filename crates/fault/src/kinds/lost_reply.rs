@@ -2,7 +2,7 @@
 
 use crate::fault::FaultEffect;
 use crate::flow::{FlowEffect, FlowFault};
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 use plan::reference::field;
 use plan::{Share, Table};
 use std::sync::Arc;
@@ -15,6 +15,7 @@ pub static LOST_REPLY: FaultKind = FaultKind {
     reveals: "retries that are applied twice, errors that are taken for a rollback",
     evidence: "how many replies were lost",
     phrase: Some("replies were lost{options} on {links}"),
+    impact: FaultImpact::LostReply,
     needs: &[Requirement::LinkRules],
     options: &[
         field(

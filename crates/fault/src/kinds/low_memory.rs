@@ -3,7 +3,7 @@
 
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect, FaultSpec};
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 use plan::reference::field;
 use plan::{Share, Table};
 use std::any::Any;
@@ -20,6 +20,7 @@ pub static LOW_MEMORY: FaultKind = FaultKind {
               killed in the middle of its work",
     evidence: "the kernel has taken memory from the node, has held it at its limit, or has killed it for lack of memory",
     phrase: Some("{nodes} {was} short of memory for {duration}{options}"),
+    impact: FaultImpact::Other,
     needs: &[Requirement::ResourceLimits],
     options: &[field("loss", "share", "`30%`", "the share of its memory that the node loses")],
     read,

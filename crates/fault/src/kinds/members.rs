@@ -10,7 +10,7 @@ use plan::reference::field;
 
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
-use crate::registry::FaultKind;
+use crate::registry::{FaultImpact, FaultKind};
 use crate::target::random_subset;
 
 /// Changes which nodes are members.
@@ -21,6 +21,7 @@ pub static MEMBERS: FaultKind = FaultKind {
     reveals: "two quorums that do not overlap, new members that vote or serve before they have the data, removed leaders that go on",
     evidence: "the cluster has accepted the change, and the nodes that have joined are ready",
     phrase: Some("the membership of {nodes} was changed"),
+    impact: FaultImpact::Other,
     needs: &[],
     options: &[field(
         "change",

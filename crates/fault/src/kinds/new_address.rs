@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
 use crate::kinds::kill::Kill;
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 
 /// `kill -9`, and a restart with other IP addresses when the fault ends.
 pub static NEW_ADDRESS: FaultKind = FaultKind {
@@ -17,6 +17,7 @@ pub static NEW_ADDRESS: FaultKind = FaultKind {
     reveals: "proxies and pools that resolve a name only once, or cache its address for too long",
     evidence: "the process was seen dead; the old and the new address",
     phrase: Some("{nodes} got a new address"),
+    impact: FaultImpact::Other,
     needs: &[Requirement::ProcessControl],
     options: &[],
     read: |_| Some(Arc::new(NewAddress)),

@@ -3,7 +3,7 @@
 
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
-use crate::registry::FaultKind;
+use crate::registry::{FaultImpact, FaultKind};
 use plan::Table;
 use plan::reference::field;
 use std::any::Any;
@@ -18,6 +18,7 @@ pub static ACTION: FaultKind = FaultKind {
     reveals: "maintenance that races with requests, or that a crash leaves half done",
     evidence: "the command or request succeeded, or the node went down while it worked on it",
     phrase: None,
+    impact: FaultImpact::Other,
     needs: &[],
     options: &[field("name", "text", "each in turn", "which action")],
     read,

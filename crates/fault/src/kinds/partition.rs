@@ -4,7 +4,7 @@
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
 use crate::link::LinkRule;
-use crate::registry::{FaultKind, FaultVariant, Requirement};
+use crate::registry::{FaultImpact, FaultKind, FaultVariant, Requirement};
 use crate::target::random_subset;
 use base::{NodeId, Rng};
 use plan::Table;
@@ -21,6 +21,7 @@ pub static PARTITION: FaultKind = FaultKind {
               a system that does not come back after healing",
     evidence: "messages were dropped on a link that was cut",
     phrase: Some("a partition{options} cut {links} for {duration}"),
+    impact: FaultImpact::Other,
     needs: &[Requirement::LinkRules],
     options: &[
         field(

@@ -3,7 +3,7 @@
 
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 use std::fmt;
 use std::sync::Arc;
 
@@ -17,6 +17,7 @@ pub static PAUSE: FaultKind = FaultKind {
               lock holder whose lock expired",
     evidence: "the process was seen in state stopped",
     phrase: Some("{nodes} {was} paused for {duration}"),
+    impact: FaultImpact::Other,
     needs: &[Requirement::ProcessControl],
     options: &[],
     read: |_| Some(Arc::new(Pause)),

@@ -9,7 +9,7 @@ use plan::reference::field;
 
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect, FaultSpec};
-use crate::registry::FaultKind;
+use crate::registry::{FaultImpact, FaultKind};
 
 /// Deletes the targets' pods.
 pub static DELETE_POD: FaultKind = FaultKind {
@@ -20,6 +20,7 @@ pub static DELETE_POD: FaultKind = FaultKind {
               its pods have gone",
     evidence: "the pod was seen to go",
     phrase: Some("{nodes} {was} deleted and replaced"),
+    impact: FaultImpact::Other,
     needs: &[],
     options: &[],
     read: |_| Some(Arc::new(PodChange::Delete)),
@@ -34,6 +35,7 @@ pub static EVICT: FaultKind = FaultKind {
     reveals: "requests that a planned change loses, a budget that allows too much or nothing at all",
     evidence: "the eviction was accepted, and the pod was seen to go",
     phrase: Some("{nodes} {was} evicted"),
+    impact: FaultImpact::Other,
     needs: &[],
     options: &[],
     read: |_| Some(Arc::new(PodChange::Evict)),
@@ -49,6 +51,7 @@ pub static ROLLOUT: FaultKind = FaultKind {
               incompatible versions",
     evidence: "every pod was replaced, and the new ones were ready",
     phrase: Some("the workload of {nodes} had a rollout"),
+    impact: FaultImpact::Other,
     needs: &[],
     options: &[field(
         "image",
@@ -68,6 +71,7 @@ pub static SCALE: FaultKind = FaultKind {
     reveals: "replicas that share no state, members that cannot join or leave",
     evidence: "the workload was seen with that many pods",
     phrase: Some("the workload of {nodes} was scaled"),
+    impact: FaultImpact::Other,
     needs: &[],
     options: &[field("replicas", "number", "one more", "how many pods it has meanwhile")],
     read: read_scale,

@@ -2,7 +2,7 @@
 
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 use std::fmt;
 use std::sync::Arc;
 
@@ -15,6 +15,7 @@ pub static POWER_CUT: FaultKind = FaultKind {
               recovery that trusts a log whose end is missing",
     evidence: "the process was seen dead, how many writes and bytes were undone, and which files changed; if none were, it was a kill and no more",
     phrase: Some("{nodes} lost power"),
+    impact: FaultImpact::Crash,
     needs: &[Requirement::ProcessControl, Requirement::Disk],
     options: &[],
     read: |_| Some(Arc::new(PowerCut)),

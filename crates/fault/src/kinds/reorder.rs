@@ -3,7 +3,7 @@
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
 use crate::packet::PacketRule;
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 use base::units::show_duration;
 use plan::reference::{default_of, field};
 use plan::{Share, Table};
@@ -19,6 +19,7 @@ pub static REORDER: FaultKind = FaultKind {
     reveals: "protocols that rely on the order of datagrams, or of messages on different connections",
     evidence: "a packet overtook one that was held back; on a quiet link that takes a longer `hold`",
     phrase: Some("packets were reordered{options} on {links}"),
+    impact: FaultImpact::Other,
     needs: &[Requirement::LinkRules],
     options: &[
         field(

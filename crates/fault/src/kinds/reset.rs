@@ -1,7 +1,7 @@
 //! The `reset` fault: open TCP connections break, as when a proxy restarts.
 
 use crate::flow::{FlowEffect, FlowFault};
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 
 /// Resets the connections of the targets.
 pub static RESET: FaultKind = FaultKind {
@@ -11,6 +11,7 @@ pub static RESET: FaultKind = FaultKind {
     reveals: "pools that keep dead connections, sessions and subscriptions that are never renewed",
     evidence: "how many connections were reset",
     phrase: Some("connections were reset{options} on {links}"),
+    impact: FaultImpact::Reset,
     needs: &[Requirement::LinkRules],
     options: &[crate::call::LIMIT],
     read: |_| Some(FlowFault::on_all_links(FlowEffect::Reset, RESET.name, String::new())),

@@ -2,7 +2,7 @@
 
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
-use crate::registry::{FaultKind, FaultVariant, Requirement};
+use crate::registry::{FaultImpact, FaultKind, FaultVariant, Requirement};
 use plan::Table;
 use plan::reference::field;
 use std::fmt;
@@ -18,6 +18,7 @@ pub static ROLLING_RESTART: FaultKind = FaultKind {
     reveals: "incompatible messages and file formats, data that a graceful stop loses, nodes that claim to be ready too early",
     evidence: "each node was stopped, started again and seen ready",
     phrase: Some("{nodes} had a rolling restart"),
+    impact: FaultImpact::OrderlyRestart,
     needs: &[Requirement::ProcessControl],
     options: &[
         field("bin", "a program", "the same", "replaces `system.bin` on each restarted node for the rest of the run"),

@@ -3,7 +3,7 @@
 
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect, FaultSpec};
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 use base::NodeId;
 use plan::reference::field;
 use plan::{Share, Table};
@@ -22,6 +22,7 @@ pub static SLOW_CPU: FaultKind = FaultKind {
               dead one, leaders that stay leader but serve nobody, queues without a limit",
     evidence: "the node was throttled in at least one period",
     phrase: Some("{nodes} {was} short of CPU time for {duration}{options}"),
+    impact: FaultImpact::Other,
     needs: &[Requirement::ResourceLimits],
     options: &[field(
         "share",

@@ -3,7 +3,7 @@
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
 use crate::machine::MachineRule;
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 use plan::reference::field;
 use std::fmt;
 use std::sync::Arc;
@@ -16,6 +16,7 @@ pub static SLOW_DISK: FaultKind = FaultKind {
     reveals: "acknowledgements before the data is durable, leaders that stay leader but serve nobody, queues without a limit",
     evidence: "the disk of the node was seen in that state",
     phrase: Some("the disk of {nodes} was slowed down{options}"),
+    impact: FaultImpact::Other,
     needs: &[Requirement::Disk],
     options: &[field(
         "times",

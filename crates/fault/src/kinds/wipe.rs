@@ -3,7 +3,7 @@
 
 use crate::action::FaultAction;
 use crate::fault::{FaultContext, FaultEffect};
-use crate::registry::{FaultKind, Requirement};
+use crate::registry::{FaultImpact, FaultKind, Requirement};
 use std::fmt;
 use std::sync::Arc;
 
@@ -15,6 +15,7 @@ pub static WIPE: FaultKind = FaultKind {
     reveals: "data that only one node had, votes given twice, nodes that join without asking",
     evidence: "the process is gone; the new one found an empty disk",
     phrase: Some("{nodes} lost all data"),
+    impact: FaultImpact::LostDisk,
     needs: &[Requirement::ProcessControl, Requirement::Disk],
     options: &[],
     read: |_| Some(Arc::new(Wipe)),

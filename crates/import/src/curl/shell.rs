@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use plan::secret::names_credential;
 use regex::Regex;
 
 use super::words::{Dialect, Lexer, Word};
-use crate::credentials::{Credentials, is_secret};
+use crate::credentials::Credentials;
 use crate::notes::ImportError;
 
 static PROMPT: LazyLock<Regex> =
@@ -96,7 +97,7 @@ fn assign(words: &[Word], variables: &mut BTreeMap<String, String>) -> bool {
     let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     let Some((name, value)) = word.text.split_once('=').filter(|(name, _)| is_name(name)) else { return false };
     variables.remove(name);
-    if word.doubt.is_none() && !is_secret(name) {
+    if word.doubt.is_none() && !names_credential(name) {
         variables.insert(name.into(), value.into());
     }
     word.doubt.is_none()

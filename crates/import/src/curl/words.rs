@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use plan::secret::names_credential;
 use regex::Regex;
 
-use crate::credentials::{Credentials, is_secret};
+use crate::credentials::Credentials;
 use crate::notes::ImportError;
 use crate::request::literal;
 
@@ -341,7 +342,7 @@ impl<'a> Lexer<'a> {
         }
         if let Some(parameter) = (c == '$').then(|| self.eat_match(&WITH_DEFAULT)).flatten() {
             let (name, default) = parameter[1..parameter.len() - 1].split_once(":-").expect("the pattern has it");
-            if self.variables.contains_key(name) || default.is_empty() || is_secret(name) {
+            if self.variables.contains_key(name) || default.is_empty() || names_credential(name) {
                 return self.push_variable(name);
             }
             return self.text += default;

@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 
 use cookie_store::{Cookie, RawCookie};
+use plan::secret::names_credential;
 use url::Url;
 
 use super::correlate::Correlator;
 use super::entry::Entry;
 use super::{Chain, set_variable};
-use crate::credentials::is_secret;
 use crate::draft::{Draft, Step};
 use crate::notes::Notes;
 use crate::request::{HttpRequest, Pairs, placeholder_name};
@@ -221,7 +221,7 @@ fn names<'a>(cookies: impl Iterator<Item = &'a (String, String)>) -> String {
 }
 
 fn is_session(name: &str) -> bool {
-    is_secret(name) || name.to_lowercase().contains("sess")
+    names_credential(name) || name.to_lowercase().contains("sess")
 }
 
 /// The placeholder for a setting, like a language. Written into the header, it would count as a credential.

@@ -8,6 +8,8 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
+use base::names::is_id;
+use plan::secret::names_credential;
 use regex::{Captures, Regex};
 use serde_json::Value as Json;
 
@@ -16,12 +18,9 @@ use super::entry::Entry;
 use super::search::SearchedText;
 use super::takes::{Source, Takes};
 use super::{graphql, headers, json};
-use crate::credentials::is_secret;
 use crate::request::{Body, FORM_TYPE, HttpRequest, decode, pack_call};
 use crate::toml::{Settings, Value};
-use crate::values::{
-    file_contents, is_code, is_id, is_redacted, is_route, is_token, kind_of, may_be_token, may_have_values,
-};
+use crate::values::{file_contents, is_code, is_redacted, is_route, is_token, kind_of, may_be_token, may_have_values};
 
 /// An XML element that has only text.
 pub(super) static XML_VALUE: LazyLock<Regex> =
@@ -265,7 +264,8 @@ impl<'a> Correlator<'a> {
             return None;
         }
         let fits = |source: &Source| {
-            let is_alike = (is_id(name) && is_id(&source.name)) || (is_secret(name) && is_secret(&source.name));
+            let is_alike =
+                (is_id(name) && is_id(&source.name)) || (names_credential(name) && names_credential(&source.name));
             is_token(value)
                 || is_alike
                 || (is_code(value) && (name == source.name || (is_id(&source.name) && value.parse::<u64>().is_err())))
@@ -352,7 +352,7 @@ impl<'a> Correlator<'a> {
     /// Finds a token by the text before it, as in a script of the page or in `Link`.
     fn in_text(&self, name: &str, value: &str) -> Option<Source> {
         let is_generated =
-            (value.len() >= 16 && is_token(value)) || (is_code(value) && (is_id(name) || is_secret(name)));
+            (value.len() >= 16 && is_token(value)) || (is_code(value) && (is_id(name) || names_credential(name)));
         if !is_generated || value.starts_with('/') {
             return None;
         }
@@ -380,11 +380,11 @@ impl<'a> Correlator<'a> {
         // A `take` from an error page would require that error. But a 401 or 409 may hand out a token.
         let in_headers = if last.status < 500 { headers::values(chain, step) } else { Vec::new() };
         let mut in_body = if last.status < 500 && !last.is_stream() { body_values(last) } else { Vec::new() };
-        in_body.retain(|(_, name, _)| last.status < 400 || is_secret(name));
+        in_body.retain(|(_, name, _)| last.status < 400 || names_credential(name));
         let in_body = in_body.into_iter().map(|(value, name, extractor)| (value, Source::new(step, &name, extractor)));
         for (value, source) in in_headers.into_iter().chain(in_body) {
             // A short value can only be correlated by its name.
-            let is_named = is_id(&source.name) || is_secret(&source.name) || source.name == "next";
+            let is_named = is_id(&source.name) || names_credential(&source.name) || source.name == "next";
             if is_token(&value) || is_code(&value) || is_named {
                 self.add_id(&value, &source, last);
                 self.add_source(value, source, &chain[0]);

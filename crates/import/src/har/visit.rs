@@ -15,10 +15,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub use self::learning::{StepFailure, VisitRefusal};
+use base::escape::printable_line;
+
 use self::typed::{DoubtfulPlace, VisitValue};
 use super::{graphql, pauses_ms, translate};
 use crate::draft::{Draft, NameCounts, Step, unique_name};
-use crate::notes::{ImportError, Note, NoteKind, printable};
+use crate::notes::{ImportError, Note, NoteKind};
 use crate::toml::{Settings, Value};
 use crate::{ImportOptions, MAX_INPUT_BYTES};
 
@@ -122,7 +124,7 @@ impl RecordedVisit {
     pub fn omissions(&self) -> Vec<Note> {
         let notes = self.draft.notes.0.iter().filter(|note| note.kind == NoteKind::NotTranslated);
         let redacted = |note: &Note| Note {
-            message: printable(&self.draft.credentials.redact(&note.message)),
+            message: printable_line(&self.draft.credentials.redact(&note.message)),
             counts_entries: self.draft.counts_entries,
             ..note.clone()
         };
@@ -131,7 +133,7 @@ impl RecordedVisit {
 
     /// The fields whose values are fresh in each visit.
     pub fn fresh_fields(&self, changes: &VisitChanges) -> Vec<String> {
-        changes.fresh.iter().map(|index| printable(&self.typed[*index].field)).collect()
+        changes.fresh.iter().map(|index| printable_line(&self.typed[*index].field)).collect()
     }
 
     /// One scenario, `visit`, with the recorded pauses.

@@ -1,6 +1,8 @@
 //! Translates the elements that give variables a value whenever their controller begins a pass: CSV
 //! data sets, random variables, counters and user parameters.
 
+use plan::secret::names_credential;
+
 use super::Translator;
 use super::element::Element;
 use super::functions::{arithmetic, plan_call};
@@ -319,7 +321,7 @@ impl Translator<'_> {
             let mut values = Vec::new();
             for value in users.iter().filter_map(|user| user.get(at)) {
                 let text = self.template(value.value(), value.line());
-                let is_hidden = super::variables::is_credential(name) && !text.is_empty() && !text.contains('{');
+                let is_hidden = names_credential(name) && !text.is_empty() && !text.contains('{');
                 values.push(if is_hidden { self.draft.credentials.variable(name, &text, value.line()) } else { text });
             }
             let Some(first) = values.first() else { continue };

@@ -2,9 +2,10 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use plan::secret::names_credential;
 
 use super::Translator;
-use super::variables::{Variable, is_credential, unescaped_chars};
+use super::variables::{Variable, unescaped_chars};
 use crate::request::{fixed_text, literal, pack_call};
 use crate::toml::Value;
 
@@ -193,7 +194,7 @@ impl Translator<'_> {
     fn property(&mut self, name: &str, default: Option<&str>, line: usize) -> String {
         let given = self.options.properties.iter().rfind(|(known, _)| known == name);
         match given.map(|(_, value)| literal(value.trim())).or(default.map(String::from)) {
-            Some(value) if !is_credential(name) || value.is_empty() => value,
+            Some(value) if !names_credential(name) || value.is_empty() => value,
             value => {
                 let placeholder = self.draft.credentials.external(name, line);
                 self.hidden_values.extend(value.map(|value| (placeholder.clone(), value)));

@@ -1,11 +1,11 @@
 //! Translates extractors into `take`, and assertions into `check`.
 
+use base::escape::printable_line;
 use regex::Regex;
 
 use super::Translator;
 use super::element::Element;
 use super::variables::Variable;
-use crate::notes::printable;
 use crate::pattern::pattern;
 use crate::request::{fixed_text, literal};
 use crate::toml::{Settings, Value};
@@ -171,7 +171,7 @@ impl Translator<'_> {
         let all = std::iter::once(element).chain(element.descendants());
         let assertions = all.filter(|it| it.kind().ends_with("Assertion"));
         // The name stands in backticks in reports, and braces would make it a template.
-        let name = |it: Element<'_>| printable(&it.label()).replace(['`', '{', '}'], "");
+        let name = |it: Element<'_>| printable_line(&it.label()).replace(['`', '{', '}'], "");
         self.draft.untranslated_assertions.extend(assertions.map(name));
     }
 

@@ -5,12 +5,12 @@
 
 use std::collections::BTreeMap;
 
+use plan::secret::names_credential;
 use plan::template::{DoubledBraces, Template, placeholders};
 
 use super::Translator;
 use super::element::Element;
 use super::functions::plan_call;
-use crate::credentials::is_secret;
 use crate::request::{fixed_text, has_placeholder, literal, placeholder_name};
 use crate::toml::Value;
 
@@ -37,14 +37,6 @@ enum Piece {
     Constant(String, String),
 }
 
-/// Whether a variable or property holds a credential, and not a setting like `auth_port`.
-pub(super) fn is_credential(name: &str) -> bool {
-    const SETTINGS: &str = "host hostname server domain port protocol scheme path endpoint file csv dir count users \
-        threads loops iterations duration time timeout delay ramp rampup rate percent";
-    let name = name.to_lowercase();
-    is_secret(&name) && !SETTINGS.split(' ').any(|end| name.ends_with(end))
-}
-
 impl Translator<'_> {
     /// Defines the variables of an `Arguments` list. JMeter computes them once, for all threads.
     pub(super) fn define_constants(&mut self, arguments: Vec<Element<'_>>) {
@@ -64,7 +56,7 @@ impl Translator<'_> {
             }
             defined.push(name);
             let mut value = self.constant(text, line);
-            if is_credential(name) && !value.is_empty() && !has_placeholder(&value) {
+            if names_credential(name) && !value.is_empty() && !has_placeholder(&value) {
                 let placeholder = self.draft.credentials.variable(name, &value, line);
                 self.hidden_values.insert(placeholder.clone(), std::mem::replace(&mut value, placeholder));
             }

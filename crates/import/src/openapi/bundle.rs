@@ -114,7 +114,7 @@ impl FileBundle {
     pub fn notes(&self) -> Vec<String> {
         let note = |(name, why): (&String, &String)| {
             let name = String::from_iter(name.chars().take(MAX_NAME_CHARACTERS));
-            format!("the `$ref` to `{name}` was not followed: {why}").replace(char::is_control, " ")
+            base::escape::printable_line(&format!("the `$ref` to `{name}` was not followed: {why}"))
         };
         let mut notes = Vec::from_iter(self.unfollowed.iter().take(MAX_NAMED).map(note));
         if self.unfollowed.len() > MAX_NAMED {

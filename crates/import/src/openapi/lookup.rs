@@ -2,7 +2,9 @@
 //!
 //! A status of 200 is not enough. A database that has lost a row may give its id to the next one.
 
-use crate::openapi::names::{ID_NAMES, free_text_rank, has_word, is_id, is_same, words};
+use base::names::{ID_WORDS, is_id, words};
+
+use crate::openapi::names::{free_text_rank, has_word, is_same};
 use crate::openapi::operation::ApiOperation;
 use crate::openapi::sample::UniqueField;
 use crate::openapi::scalar::VALUE;
@@ -42,7 +44,7 @@ pub(crate) fn id_source(create: &ApiOperation<'_>, read: &ApiOperation<'_>, sent
     // 0 for `petId` itself, and 1 for its last word.
     let rank = |field: &str| {
         let is_suffix = words(name).last().is_some_and(|last| is_same(last, field));
-        let is_any_id = is_id(name) && ID_NAMES.iter().any(|id| is_same(id, field));
+        let is_any_id = is_id(name) && ID_WORDS.iter().any(|id| is_same(id, field));
         [is_same(name, field), is_suffix, is_any_id].iter().position(|matches| *matches)
     };
     let ranked = fields.iter().filter_map(|field| Some((field.depth(), rank(field.name)?, &field.pointer)));

@@ -1,6 +1,6 @@
 //! The shapes of the paths in a file, and what they call their objects.
 
-use crate::openapi::names::words;
+use base::names::words;
 
 /// A last segment that says what to do with a collection.
 const VERBS: [&str; 6] = ["add", "all", "create", "get", "list", "new"];

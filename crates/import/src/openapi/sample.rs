@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use base::names::{is_id, words};
 use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, utf8_percent_encode};
 use plan::secret::is_secret_name;
 use serde_json::Value;
 
 use crate::openapi::document::{items, plain_text};
-use crate::openapi::names::{free_text_rank, is_id, is_same, words};
+use crate::openapi::names::{free_text_rank, is_same};
 use crate::openapi::operation::RequestField;
 use crate::openapi::scalar;
 use crate::openapi::schema::Schema;

@@ -1,10 +1,11 @@
 //! Makes up strings and numbers that fit a schema.
 
+use base::names::words;
 use regex::{Regex, RegexBuilder};
 use serde_json::Value;
 
 use crate::openapi::document::{items, text};
-use crate::openapi::names::{has_word, words};
+use crate::openapi::names::has_word;
 use crate::openapi::schema::Schema;
 
 pub(crate) const VALUE: &str = "{value}";

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use base::escape::printable_line;
 use plan::toml_text::{list, readable_string};
 
 use crate::openapi::document::ApiDocument;
@@ -37,15 +38,15 @@ pub fn draft_workload(text: &str, resource: Option<&str>) -> Result<WorkloadDraf
     let Some((best, others)) = search.found.split_first() else {
         let place = resource.map_or(String::new(), |path| format!(" at `{path}`"));
         let mut lines = vec![format!("it has no resource{place} that can be created and then read")];
-        lines.extend(search.rejected.iter().take(MAX_LISTED).map(|reason| one_line(reason)).chain(external));
+        lines.extend(search.rejected.iter().take(MAX_LISTED).map(|reason| printable_line(reason)).chain(external));
         return Err(lines.join("\n  "));
     };
     let create = best.create.operation.title();
     let read = best.read.operation.title();
-    let mut notes = vec![one_line(&format!("the workload creates with {create}, and reads back with {read}"))];
+    let mut notes = vec![printable_line(&format!("the workload creates with {create}, and reads back with {read}"))];
     if !others.is_empty() {
         let paths = Vec::from_iter(others.iter().take(MAX_LISTED).map(|it| it.create.operation.path));
-        notes.push(one_line(&format!("`--resource` chooses another, such as {}", paths.join(", "))));
+        notes.push(printable_line(&format!("`--resource` chooses another, such as {}", paths.join(", "))));
     }
     notes.extend(external);
     let sections = [client(best), add(best), self::read(best) + &duplicates(best), workload(best)].join("\n");
@@ -142,9 +143,5 @@ fn setting(key: &str, value: &str) -> String {
 }
 
 fn todo(text: &str) -> String {
-    format!("# TODO: {}\n", one_line(text))
-}
-
-fn one_line(text: &str) -> String {
-    text.replace(char::is_control, " ")
+    format!("# TODO: {}\n", printable_line(text))
 }

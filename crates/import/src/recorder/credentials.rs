@@ -5,16 +5,18 @@
 
 use std::collections::BTreeMap;
 
+use base::names::is_id;
 use base64::Engine as _;
+use plan::secret::names_credential;
 use plan::secret::{
     Secrets, is_card_number, is_distinctive, is_secret_name, is_secret_parameter, redact, redact_fields, redact_output,
     replace_fields,
 };
 use serde_json::{Value, json};
 
-use crate::credentials::{is_secret, named_credentials};
+use crate::credentials::named_credentials;
 use crate::html::password_fields;
-use crate::values::{is_id, maskable_words, masked_word, replace_random_words};
+use crate::values::{maskable_words, masked_word, replace_random_words};
 
 /// Replaces a credential that is no random word. It is valid as a text and as a number.
 pub const PLAIN_STAND_IN: &str = "999000999";
@@ -83,7 +85,7 @@ impl OutgoingCleaner {
             let value = text(&header["value"]);
             header["value"] = match text(&header["name"]).to_ascii_lowercase().as_str() {
                 "set-cookie" => format!("{}={PLAIN_STAND_IN}", value.split('=').next().unwrap_or_default()),
-                name if is_secret(name) && is_plain(value) => PLAIN_STAND_IN.into(),
+                name if names_credential(name) && is_plain(value) => PLAIN_STAND_IN.into(),
                 _ => clean(value),
             }
             .into();
@@ -153,7 +155,7 @@ pub(crate) fn has_credentials(entry: &Value) -> bool {
     let sent = format!("{}\n{}", text(&request["url"]), body_text(&request["postData"]));
     let received = format!("{}\n{}", text(&response["redirectURL"]), body_text(&response["content"]));
     let has_secret_header =
-        [request, response].iter().flat_map(|it| pairs(&it["headers"])).any(|(it, _)| is_secret(it));
+        [request, response].iter().flat_map(|it| pairs(&it["headers"])).any(|(it, _)| names_credential(it));
     let has_random_header = pairs(&request["headers"]).any(|(_, value)| !maskable_words(value).is_empty());
     has_secret_header
         || has_random_header

@@ -1,7 +1,8 @@
 //! Guesses from the name of a field, a header or a segment of a path what its value is.
 
+use base::names::{words, words_before_id};
+
 use crate::openapi::paths::singular;
-use crate::openapi::words;
 
 const ACCOUNT_WORDS: [&str; 10] =
     ["account", "handle", "identifier", "log", "login", "name", "nick", "nickname", "user", "username"];
@@ -11,11 +12,6 @@ const PERSON_NOUNS: [&str; 6] = ["assignee", "author", "customer", "member", "ow
 /// The application defines the values of these fields, and a user only chooses one.
 const CHOICE_WORDS: [&str; 12] =
     ["action", "category", "country", "kind", "level", "mode", "plan", "role", "scope", "state", "status", "type"];
-
-/// Whether a field is named like `id`, `owner_id` or `tagIds`.
-pub fn is_id(name: &str) -> bool {
-    crate::openapi::is_id(name) || name.trim_end_matches('s').ends_with("Id")
-}
 
 /// Whether a field may have the name of an account, like `username` or `user[login]`.
 pub fn names_account(field: &str) -> bool {
@@ -50,24 +46,18 @@ pub fn may_have_values(header: &str) -> bool {
 
 /// `order` for `orders`, `order_id` and `shop_order`.
 pub fn noun(name: &str) -> String {
-    words_before_id(name).last().map(|word| singular(word)).unwrap_or_default()
+    words_without_id(name).last().map(|word| singular(word)).unwrap_or_default()
 }
 
 /// Like [`noun`], but with all words: `orderline` for `orderLineId`. `None` if the name fits objects of any kind.
 pub(crate) fn kind_of(name: &str) -> Option<String> {
     const WRAPPERS: [&str; 11] =
         ["", "data", "result", "content", "row", "list", "all", "search", "create", "add", "new"];
-    let noun = words_before_id(name).concat();
+    let noun = words_without_id(name).concat();
     let singular = noun.strip_suffix("ies").map_or(noun.trim_end_matches('s').into(), |stem| format!("{stem}y"));
     Some(singular).filter(|it| !WRAPPERS.contains(&&**it) && !it.contains(|c: char| c.is_ascii_digit()))
 }
 
-fn words_before_id(name: &str) -> Vec<String> {
-    if !crate::openapi::is_id(name) {
-        // In `SKUId`, nothing marks the end of the first word.
-        return words(name.trim_end_matches('s').strip_suffix("Id").unwrap_or(name));
-    }
-    let mut words = words(name);
-    words.pop();
-    words
+fn words_without_id(name: &str) -> Vec<String> {
+    words_before_id(name).unwrap_or_else(|| words(name))
 }

@@ -5,11 +5,12 @@
 
 use std::ops::Range;
 
+use base::names::is_id;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use percent_encoding::percent_decode_str;
 
-use super::names::{is_id, names_password, noun};
+use super::names::{names_password, noun};
 use super::shape::{is_file_content, is_variable};
 
 /// These enclose objects of any kind.

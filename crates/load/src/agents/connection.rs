@@ -5,7 +5,7 @@ use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::remote::{Channel, SshHost, Worker};
 
@@ -65,10 +65,7 @@ impl AgentConnection {
             AgentConnection::Launched(..) => {}
             AgentConnection::Local(channel, mut child) => {
                 drop(channel);
-                let began = Instant::now();
-                while matches!(child.0.try_wait(), Ok(None)) && began.elapsed() < EXIT_TIMEOUT {
-                    std::thread::sleep(Duration::from_millis(5));
-                }
+                sut::ends_within(&mut child.0, EXIT_TIMEOUT);
             }
         }
     }

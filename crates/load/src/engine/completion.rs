@@ -175,6 +175,6 @@ fn redact_error(body: Datum) -> Datum {
         Some((status, response)) => {
             Datum::from_error_response(&message, status, &plan::secret::redact_response(response))
         }
-        None => Datum::from(&*message),
+        None => body.error_code().map_or_else(|| Datum::from(&*message), |code| Datum::from_error_code(&message, code)),
     }
 }

@@ -65,7 +65,7 @@ impl SshHost {
         let options = OPTIONS.iter().chain(NEWER_OPTIONS.iter().filter(|_| *HAS_NEWER_OPTIONS));
         command.args(&self.options).arg("-T").args(options.flat_map(|option| ["-o", option]));
         // ssh joins its words with spaces for the login shell, so they are quoted here.
-        command.arg("--").arg(&self.destination).args(words.into_iter().map(quote));
+        command.arg("--").arg(&self.destination).args(words.into_iter().map(base::escape::shell_word));
         command
     }
 }
@@ -74,11 +74,6 @@ impl fmt::Display for SshHost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.destination)
     }
-}
-
-fn quote(word: &str) -> String {
-    // A zero byte is refused when the command starts.
-    shlex::Quoter::new().allow_nul(true).quote(word).expect("only a zero byte is an error").into()
 }
 
 #[cfg(test)]

@@ -79,12 +79,16 @@ impl Worker {
         let (mut process, input, output) = ConnectionProcess::spawn(command)?;
         let (done, result) = mpsc::channel();
         thread::spawn(move || done.send(upload(program, input, output)));
-        match result.recv_timeout(START_TIMEOUT).unwrap_or_else(|_| Err(format!("no answer in {START_TIMEOUT:?}"))) {
+        let timeout = |_| Err(UploadError::Connection(format!("no answer in {START_TIMEOUT:?}")));
+        match result.recv_timeout(START_TIMEOUT).unwrap_or_else(timeout) {
             Ok((output, input)) => Ok(Worker { channel: Channel::new(output, input, max_silence), process }),
-            Err(why) => {
+            Err(error) => {
                 process.wait(Duration::from_secs(3));
                 let printed = process.stderr();
-                let why = if printed.is_empty() || why.starts_with("it is ") { why } else { printed };
+                let why = match error {
+                    UploadError::Connection(_) if !printed.is_empty() => printed,
+                    UploadError::Connection(why) | UploadError::OtherPlatform(why) => why,
+                };
                 let hint = HINTS.iter().find(|(words, _)| why.contains(words)).map(|(_, hint)| format!("; {hint}"));
                 Err(format!(
                     "cannot start assize on `{host}`: {}{}",
@@ -109,28 +113,39 @@ impl Worker {
     }
 }
 
+/// Why the program does not run on a host.
+enum UploadError {
+    OtherPlatform(String),
+    /// What the connection's own program has printed says more than this.
+    Connection(String),
+}
+
 /// Checks the host's architecture, sends the program, and waits until it runs.
 fn upload(
     mut program: File,
     mut input: ChildStdin,
     output: ChildStdout,
-) -> Result<(BufReader<ChildStdout>, ChildStdin), String> {
+) -> Result<(BufReader<ChildStdout>, ChildStdin), UploadError> {
     let mut output = BufReader::new(output);
     let host_platform = read_line_with(&mut output, "assize-host ")?;
     let own_platform = format!("Linux {}", std::env::consts::ARCH);
     if host_platform != own_platform {
-        return Err(format!("it is {host_platform}, and this program is built for {own_platform}"));
+        return Err(UploadError::OtherPlatform(format!(
+            "it is {host_platform}, and this program is built for {own_platform}"
+        )));
     }
-    io::copy(&mut program, &mut input).and_then(|_| input.flush()).map_err(|error| error.to_string())?;
+    io::copy(&mut program, &mut input)
+        .and_then(|_| input.flush())
+        .map_err(|error| UploadError::Connection(error.to_string()))?;
     read_line_with(&mut output, READY_LINE)?;
     Ok((output, input))
 }
 
 /// Skips what login scripts print, and returns the rest of the line that begins with `prefix`.
-fn read_line_with(output: &mut impl BufRead, prefix: &str) -> Result<String, String> {
+fn read_line_with(output: &mut impl BufRead, prefix: &str) -> Result<String, UploadError> {
     let mut lines = output.take(1 << 20).split(b'\n').map_while(Result::ok);
     let found = lines.find_map(|line| Some(String::from_utf8_lossy(&line).strip_prefix(prefix)?.to_string()));
-    found.ok_or_else(|| "the connection closed".to_string())
+    found.ok_or_else(|| UploadError::Connection("the connection closed".into()))
 }
 
 /// The local `ssh` or `kubectl`. It is killed when dropped.
@@ -158,12 +173,8 @@ impl ConnectionProcess {
     }
 
     fn wait(&mut self, timeout: Duration) -> bool {
-        let began = Instant::now();
-        while matches!(self.child.try_wait(), Ok(None)) {
-            if began.elapsed() > timeout {
-                return false;
-            }
-            thread::sleep(Duration::from_millis(10));
+        if !sut::ends_within(&mut self.child, timeout) {
+            return false;
         }
         // A master connection in the background may keep the stream open.
         let ended = Instant::now();

@@ -9,10 +9,10 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
 use base::NodeId;
+use base::escape::shell_word;
 use base::io_error::at;
 use load::agents::MemoryFile;
 use plan::EffectivePlan;
-use sut::shell::quote_after;
 use sut::{RunError, Site, System};
 
 /// The agent's counterpart of the run folder, relative to its working folder.
@@ -66,7 +66,7 @@ impl ClientFiles {
             let is_script = setting == "client.script" && Path::new(&text).is_absolute();
             if setting == "client.command" {
                 for (range, word) in words(&text).into_iter().rev().filter(|(_, word)| is_user_file(word)) {
-                    text.replace_range(range, &quote_after("", &self.add(Path::new(&word), site)?));
+                    text.replace_range(range, &shell_word(&self.add(Path::new(&word), site)?));
                 }
             } else if is_script || setting.starts_with("client.options.") && is_user_file(&text) {
                 // A script with a relative path would be taken for a built-in one.

@@ -26,6 +26,13 @@ const CREDENTIAL_WORDS: [&str; 7] = ["cvc", "cvv", "otp", "pass", "pin", "pw", "
 const POSSIBLE_PARTS: [&str; 5] = ["credential", "authorization", "cookie", "accesskey", "sessionid"];
 const POSSIBLE_WORDS: [&str; 6] = ["auth", "bearer", "csrf", "jwt", "session", "sid"];
 
+/// A name with such an ending only describes a secret, or is a setting of the service that checks it.
+const METADATA_ENDINGS: &str = "address algorithm command count csv delay dir domain duration endpoint expiry file \
+    host hostname iterations label length lifetime limit loops method mode name path percent policy port protocol \
+    provider ramp rampup scheme server service sock threads time timeout ttl type";
+/// With such an ending, only the value tells: `token_url` is mostly public, and so is `max_tokens`.
+const UNCLEAR_ENDINGS: [&str; 5] = ["url", "uri", "tokens", "users", "rate"];
+
 /// Every secret name has one of these, so a text without them need not be examined.
 pub(super) const STEMS: [&str; 20] = [
     "appid",
@@ -67,10 +74,6 @@ pub(crate) enum Secrecy {
 
 impl Secrecy {
     pub(crate) fn from_name(name: &str) -> Secrecy {
-        const METADATA_ENDINGS: &str = "address algorithm command count dir domain endpoint expiry file header host \
-            label length lifetime limit method mode name path policy port provider server service sock timeout ttl \
-            type";
-
         // A tokenizer splits text for a language model.
         let name = name.to_lowercase().replace("tokenizer", "");
         let words = Vec::from_iter(name.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()));
@@ -124,6 +127,16 @@ pub fn is_secret_name(name: &str) -> bool {
     Secrecy::from_name(name) != Secrecy::Public
 }
 
+/// Whether a field with this name holds a credential, whatever its value. One that only describes a credential, such
+/// as `token_type` or `auth_port`, does not.
+pub fn names_credential(name: &str) -> bool {
+    let lower = name.to_lowercase();
+    // A header like `X-Shop-Key` may be no credential, but a needless variable costs less than a leak.
+    let may_be_key = lower.ends_with("-key") && !lower.contains("idempotency");
+    let is_unclear = UNCLEAR_ENDINGS.iter().any(|ending| lower.ends_with(ending));
+    (Secrecy::from_name(name) > Secrecy::Metadata || may_be_key) && !is_unclear && lower != "postman-token"
+}
+
 /// Whether an environment variable or an option holds a secret. `STRIPE_KEY` does,
 /// unlike the `key` of a response, which is usually that of a store.
 pub(crate) fn variable_holds_secret(name: &str, value: &str) -> bool {
@@ -150,6 +163,17 @@ pub(super) fn looks_random(value: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_name_says_whether_its_field_is_a_credential_or_describes_one() {
+        for name in ["password", "access_token", "Authorization", "X-Shop-Key", "auth_header", "SECRET_KEY_BASE"] {
+            assert!(names_credential(name), "{name}");
+        }
+        let settings = ["token_type", "auth_port", "password_file", "session_duration", "token_url", "max_tokens"];
+        for name in settings.into_iter().chain(["Idempotency-Key", "Postman-Token", "email"]) {
+            assert!(!names_credential(name), "{name}");
+        }
+    }
 
     #[test]
     fn every_secret_name_has_a_stem() {

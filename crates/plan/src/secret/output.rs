@@ -10,6 +10,12 @@ use std::path::Path;
 
 use super::registry::{any_registered, redact, redact_own};
 
+/// Foreign text as one printable line without secrets, cut after `max_chars`. It is redacted first, because a
+/// secret that is cut or escaped would no longer be recognised.
+pub fn printable_excerpt(text: &str, max_chars: usize) -> String {
+    base::text::shortened(&base::escape::printable_line(&redact(text)), max_chars)
+}
+
 /// The JSON fields that quote other programs.
 const QUOTING_FIELDS: [&str; 10] =
     ["detail", "error", "evidence", "logs", "may_differ", "message", "notes", "output", "text", "versions"];

@@ -5,12 +5,10 @@ use std::io::{self, Read, Write};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 use std::time::Duration;
 
 use mapreduce::{Functions, Settings};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// How much of a failed command's last error line is reported.
 const MAX_ERROR_CHARACTERS: usize = 200;
 
@@ -67,14 +65,9 @@ impl Streaming {
     }
 
     fn wait(&self, child: &mut Child) -> io::Result<ExitStatus> {
-        loop {
-            if let Some(status) = child.try_wait()? {
-                return Ok(status);
-            }
-            if self.killed.load(Ordering::Relaxed) {
-                child.kill()?;
-            }
-            thread::sleep(POLL_INTERVAL);
+        match sut::wait_for_child(child, Duration::MAX, &mut || self.killed.load(Ordering::Relaxed))? {
+            Some(status) => Ok(status),
+            None => child.kill().and_then(|()| child.wait()),
         }
     }
 }

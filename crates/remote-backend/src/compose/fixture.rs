@@ -3,11 +3,11 @@
 
 use std::fs::File;
 use std::process::Child;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use local_backend::Services as _;
+use runner::Stop;
 use runner::fixture::{ServiceStep, StepFailure};
-use runner::{POLL_INTERVAL, Stop};
 use sut::RunError;
 
 use crate::compose::containers::ComposeNodes;
@@ -43,16 +43,10 @@ impl<'a> FixtureRunner<'a> {
 
     /// The exit code; `None` after a timeout.
     fn wait(&self, child: &mut Child, limit: Duration) -> Result<Option<i32>, RunError> {
-        let start = Instant::now();
-        while start.elapsed() < limit {
-            if self.stop.is_set() {
-                return Err(RunError::Interrupted { folder: self.nodes.site.folder.display().to_string() });
-            }
-            if let Some(status) = child.try_wait()? {
-                return Ok(Some(status.code().unwrap_or(1)));
-            }
-            std::thread::sleep(POLL_INTERVAL);
+        let status = sut::wait_for_child(child, limit, &mut || self.stop.is_set())?;
+        if self.stop.is_set() {
+            return Err(RunError::Interrupted { folder: self.nodes.site.folder.display().to_string() });
         }
-        Ok(None)
+        Ok(status.map(|status| status.code().unwrap_or(1)))
     }
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use base::{NodeId, Time};
 use deployments::compose::{Egress, ImageHealthchecks, StartCondition};
-use local_backend::{HealthChecks as _, not_ready};
+use local_backend::HealthChecks as _;
 use runner::Stop;
 use runner::fixture::{ServiceLauncher, StepFailure};
 use runner::logs::log_ending;
@@ -69,9 +69,9 @@ impl NodeLauncher for ComposeLauncher<'_> {
         let system = self.nodes.system;
         let site = &self.nodes.site;
         if let Some(probe) = custom_probe {
-            return Ok(probe.run_within(system.info().start_timeout).map_err(not_ready));
+            return Ok(probe.run_within(system.info().start_timeout).map_err(NotReady::from));
         }
-        Ok(self.nodes.health(node).and_then(|()| system.poll_ready(node, site).map_err(not_ready)))
+        Ok(self.nodes.health(node).and_then(|()| system.poll_ready(node, site).map_err(NotReady::from)))
     }
 
     fn exit_error(&mut self, _awaited: NodeId) -> Option<RunError> {

@@ -1,13 +1,13 @@
 //! Upgrades a service to another image. Compose replaces its container, and keeps its volumes.
 
 use std::io;
-use std::time::{Instant, SystemTime};
+use std::time::SystemTime;
 
 use base::NodeId;
 use base::thread::lock;
 use deployments::compose::ComposeProject;
 use fault::Injection;
-use runner::{POLL_INTERVAL, PlannedSchedule, Unsupported};
+use runner::{PlannedSchedule, Unsupported};
 use sut::{Deployment as _, RunError};
 use testbed::DockerProject;
 
@@ -55,13 +55,9 @@ impl ComposeNodes<'_> {
         let output = self.tools.docker.folder().join("upgrade.log");
         std::fs::write(&output, "")?;
         let mut up = self.spawn_up(&file, &["--no-deps", "--no-build", "--force-recreate"], services, &output)?;
-        let deadline = Instant::now() + self.system.info().start_timeout;
-        while up.try_wait()?.is_none() {
-            if Instant::now() > deadline {
-                up.kill().and_then(|()| up.wait())?;
-                return Err(io::Error::other("Compose or a hook did not end within `system.start_limit`"));
-            }
-            std::thread::sleep(POLL_INTERVAL);
+        if !sut::ends_within(&mut up, self.system.info().start_timeout) {
+            up.kill().and_then(|()| up.wait())?;
+            return Err(io::Error::other("Compose or a hook did not end within `system.start_limit`"));
         }
         if up.wait()?.success() {
             return Ok(());

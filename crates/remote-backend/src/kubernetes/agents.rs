@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::os::unix::net::UnixStream;
 use std::sync::{Arc, Mutex, OnceLock};
 
+use base::escape::shell_word;
 use base::thread::lock;
 use deployments::kubernetes::Pod;
 use runner::Unsupported;
-use sut::shell::quote_after;
 
 use super::helper_pod::{HelperPod, HelperPods, HelperRights, StreamInput};
 use super::protocol::{FOLDER, NFT, PodSignal, Request, StreamTarget, TOOL_FILE};
@@ -95,7 +95,7 @@ fn nft_files() -> std::io::Result<Vec<(String, Vec<u8>)>> {
     for path in crate::libraries::of_programs(std::slice::from_ref(&nft)).into_iter().chain([nft]) {
         let name = format!("lib/{}", path.file_name().unwrap_or_default().display());
         if name.starts_with("lib/ld-") {
-            loader = format!("{FOLDER}/{} --library-path {FOLDER}/lib", quote_after("", &name));
+            loader = format!("{FOLDER}/{} --library-path {FOLDER}/lib", shell_word(&name));
         }
         files.push((name, std::fs::read(path)?));
     }

@@ -8,16 +8,15 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use deployments::kubernetes::{Kubectl, items, text};
 use serde_json::Value;
+use sut::ProcessGroup;
 use testbed::RunTag;
 
-/// Runs the command in its arguments until the standard input ends, also if assize is killed.
-const UNTIL_END_OF_INPUT: &str = r#""$@" & exec >/dev/null 2>&1; read -r _; kill $!"#;
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The server ends a watch after so many seconds. One that is silent for longer has lost its connection.
 const WATCH_SECONDS: u64 = 45;
@@ -33,6 +32,8 @@ struct ApiProxy {
     kubectl: Kubectl,
     socket: PathBuf,
     process: Child,
+    /// Ends the process after a `kill -9` of assize.
+    _group: ProcessGroup,
 }
 
 /// A call that has failed.
@@ -66,15 +67,15 @@ impl ApiClient {
         let socket = folder.join("api");
         let errors = folder.join("errors");
         // Some clusters, such as Rancher's, have their API below a path.
-        let proxy = kubectl.command(&["proxy", "--append-server-path", &format!("--unix-socket={}", socket.display())]);
-        let mut command = Command::new("sh");
-        command.args(["-c", UNTIL_END_OF_INPUT, "sh"]).arg(proxy.get_program()).args(proxy.get_args());
+        let mut command =
+            kubectl.command(&["proxy", "--append-server-path", &format!("--unix-socket={}", socket.display())]);
         // Ctrl-C must reach only assize, which still needs the cluster to clean up.
-        command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let group = ProcessGroup::new().map_err(failed)?;
+        command.process_group(group.id()).stdin(Stdio::null()).stdout(Stdio::piped());
         let mut process = command.stderr(std::fs::File::create(&errors).map_err(failed)?).spawn().map_err(failed)?;
         let mut first_line = String::new();
         process.stdout.take().map(|output| BufReader::new(output).read_line(&mut first_line));
-        let proxy = ApiProxy { kubectl, socket, process };
+        let proxy = ApiProxy { kubectl, socket, process, _group: group };
         if first_line.is_empty() {
             let printed = std::fs::read_to_string(errors).unwrap_or_default();
             let printed = printed.trim().trim_start_matches("error: ");
@@ -231,9 +232,8 @@ fn read_head(response: &mut impl BufRead) -> io::Result<(u16, Option<Duration>)>
 }
 
 impl Drop for ApiProxy {
-    /// Waiting closes the input first.
     fn drop(&mut self) {
-        let _ = self.process.wait();
+        let _ = self.process.kill().and_then(|()| self.process.wait());
     }
 }
 

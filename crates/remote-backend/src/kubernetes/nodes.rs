@@ -417,7 +417,7 @@ impl NodeLauncher for ReadyPods<'_> {
         let probe = || {
             other.map_or_else(|| self.system.deployment.poll_ready(node, &self.nodes.site), |it| it.run_within(limit))
         };
-        Ok(health.and_then(|()| probe().map_err(local_backend::not_ready)))
+        Ok(health.and_then(|()| probe().map_err(NotReady::from)))
     }
 
     fn exit_error(&mut self, awaited: NodeId) -> Option<RunError> {

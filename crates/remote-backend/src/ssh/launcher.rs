@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use base::{NodeId, Time};
-use local_backend::{exit_hint, not_ready};
+use local_backend::exit_hint;
 use runner::Stop;
 use runner::startup::{NodeLauncher, NotReady, write_files};
 use sut::{NodeProgram, ReadinessProbe, RunError};
@@ -56,8 +56,8 @@ impl NodeLauncher for RemoteLauncher<'_> {
             (Some(ReadinessProbe::Command(line)), Some((local_init, remote_init))) if line == local_init => {
                 host.run(&remote_init, limit)
             }
-            (Some(probe), _) => probe.run_within(limit).map_err(not_ready),
-            (None, _) => poll_ready(self.nodes, node).map_err(not_ready),
+            (Some(probe), _) => probe.run_within(limit).map_err(NotReady::from),
+            (None, _) => poll_ready(self.nodes, node).map_err(NotReady::from),
         })
     }
 

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use base::draw::{Markup, html, markup};
+use base::escape::printable_line;
 use diagnosis::{CallLoad, show_amount};
 use serde::Serialize;
 
@@ -56,7 +57,7 @@ impl CompareChanges {
         let mut text = String::new();
         for RowChanges { row, changes } in &self.0 {
             text += &format!("\nwhat has changed in {}\n", row_label(row));
-            text.extend(changes.iter().map(|line| format!("  {}\n", show::printable(line))));
+            text.extend(changes.iter().map(|line| format!("  {}\n", printable_line(line))));
         }
         text
     }

@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use base::escape::printable_line;
+
 use super::errors::SHARE;
 use super::{CompareMethod, CompareMetric, CompareRow, CompareTable, Difference, GateResult, PlanSummary};
 use crate::results::RunResults;
@@ -34,7 +36,7 @@ impl CompareTable {
             text.push('\n');
         }
         for GateResult { gate, row, standing, reason } in &self.gates {
-            let _ = writeln!(text, "{:<8}{gate}, {}: {}", standing.name(), row_label(row), show::printable(reason));
+            let _ = writeln!(text, "{:<8}{gate}, {}: {}", standing.name(), row_label(row), printable_line(reason));
         }
         text
     }
@@ -81,7 +83,7 @@ impl CompareTable {
         if metrics().any(|metric| metric.name == "recovery" && metric.median.is_none()) {
             lines.push("- under recovery: a run had no fault, or too little load before or after it".into());
         }
-        lines.extend(self.notes.iter().map(|note| show::printable(note)));
+        lines.extend(self.notes.iter().map(|note| printable_line(note)));
         lines
     }
 }
@@ -108,7 +110,7 @@ impl RunResults {
 
 /// The name of a row, on one line. A long name keeps its end, which distinguishes similar values.
 pub(super) fn row_label(name: &str) -> String {
-    let name: Vec<char> = show::printable(name).chars().collect();
+    let name: Vec<char> = printable_line(name).chars().collect();
     if name.len() > MAX_LABEL_CHARS {
         format!("…{}", name[name.len() - MAX_LABEL_CHARS + 1..].iter().collect::<String>())
     } else {
@@ -174,14 +176,14 @@ pub(super) fn warnings(row: &CompareRow) -> Vec<String> {
         lines.push(format!(
             "{name} is valid in {valid} of {runs} runs only: its metrics include invalid or unknown runs"
         ));
-        lines.extend(broken.iter().map(|run| format!("  {}", show::printable(run))));
+        lines.extend(broken.iter().map(|run| format!("  {}", printable_line(run))));
     }
     if let Some(first) = unmet.first() {
         lines.push(format!("{name} has not met its objectives in {} of {runs} runs, such as", unmet.len()));
-        lines.push(format!("  {}", show::printable(first)));
+        lines.push(format!("  {}", printable_line(first)));
     }
     lines.extend(row.more_errors().map(|errors| format!("{name} {errors}, so it is better in nothing")));
-    lines.extend(left_out.iter().map(|fault| format!("{name}: {}", show::printable(fault))));
+    lines.extend(left_out.iter().map(|fault| format!("{name}: {}", printable_line(fault))));
     if *untrusted > 0 {
         lines.push(format!(
             "{name} is untrusted in {untrusted} of {runs} runs: the load generator was late, or the machine busy"

@@ -1,9 +1,10 @@
 //! The charts of the users, of each objective and of each step.
 
 use base::draw::{Axis, Markup, Point, markup};
+use base::escape::printable_line;
 
 use super::time_series::{chart_with_faults, finish, latency_axis};
-use crate::{Micros, ObjectiveOverTime, ObjectiveUnit, RunResults, StepOverTime, show};
+use crate::{Micros, ObjectiveOverTime, ObjectiveUnit, RunResults, StepOverTime};
 
 /// Further charts of steps are folded.
 const MAX_OPEN_STEPS: usize = 6;
@@ -100,5 +101,5 @@ fn step(results: &RunResults, step: &StepOverTime) -> Option<Markup> {
     if step.errors.iter().any(|errors| *errors > 0) {
         chart.legend("lost", "errors");
     }
-    Some(chart.to_html("", &show::printable(&step.name), Markup::default()))
+    Some(chart.to_html("", &printable_line(&step.name), Markup::default()))
 }

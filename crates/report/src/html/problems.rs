@@ -1,6 +1,7 @@
 //! The problems of a run with their counterexamples. Occurrences of one bug make one entry.
 
 use base::draw::{Markup, html, markup};
+use base::escape::printable_line;
 
 use super::sections::{mark, or_none};
 use super::{STYLE, capitalize, sequence, timeline};
@@ -115,7 +116,7 @@ fn evidence(results: &RunResults, finding: &Finding, index: Option<usize>) -> Ma
 
 pub(super) fn evidence_line(line: &EvidenceLine) -> Markup {
     match line.kind {
-        _ if line.is_quote() => markup!("\n<li class=\"quoted log\">{}</li>\n", show::printable(&line.to_string())),
+        _ if line.is_quote() => markup!("\n<li class=\"quoted log\">{}</li>\n", printable_line(&line.to_string())),
         EvidenceKind::Frame => markup!("<li class=\"quoted\">{}</li>", line.text),
         _ => markup!("<li>{}</li>", html::prose(&line.text)),
     }

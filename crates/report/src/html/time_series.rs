@@ -4,6 +4,7 @@
 //! that the script can move it when the reader zooms.
 
 use base::draw::{Axis, Chart, Markup, html, markup};
+use base::escape::printable_line;
 use serde_json::{Value, json};
 
 use super::{capitalize, log_traffic, node_metrics, over_time, statuses, timeline};
@@ -34,7 +35,7 @@ pub(super) fn script(results: &RunResults) -> Markup {
         return Markup::default();
     }
     let column = |value: fn(&Window) -> Value| -> Value { windows.iter().map(value).collect() };
-    let fault = |f: &Fault| json!([f.start, f.end, show::printable(&format!("#{} {}", f.id, show::fault(f)))]);
+    let fault = |f: &Fault| json!([f.start, f.end, printable_line(&format!("#{} {}", f.id, show::fault(f)))]);
     let (begin, end) = time_axis(results).range();
     let data = json!({
         "begin": begin,

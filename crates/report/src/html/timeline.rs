@@ -2,6 +2,7 @@
 //! around the first problem.
 
 use base::draw::{Axis, Chart, Markup, html, markup};
+use base::escape::printable_line;
 use serde_json::{Value, json};
 
 use super::{STYLE, capitalize};
@@ -62,7 +63,7 @@ fn content(results: &RunResults) -> Markup {
             TimelineEventKind::Log => "log",
         };
         let cells = markup!(r#"<td class="number">{:.6}</td><th scope="row">{}</th>"#, at, who);
-        markup!("<tr class=\"{}\">{}<td>{}</td></tr>\n", class, cells, show::printable(text))
+        markup!("<tr class=\"{}\">{}<td>{}</td></tr>\n", class, cells, printable_line(text))
     };
     let mut about = "Seconds on the clock of the run.".to_string();
     if all.log_uncertainty > 0.0 {
@@ -79,7 +80,7 @@ fn content(results: &RunResults) -> Markup {
     let data = |is_log: bool| -> String {
         let encode = |TimelineRow { span, kind, lane, nodes, key, outcome, text, problems }: &TimelineRow| {
             let [from, to] = [span.0, span.1].map(|seconds| (seconds * 1e6).round() / 1e6);
-            json!([from, to, kind.name(), lane, nodes, key, outcome, show::printable(text), problems])
+            json!([from, to, kind.name(), lane, nodes, key, outcome, printable_line(text), problems])
         };
         all.rows.iter().filter(|row| (row.kind == RowKind::Log) == is_log).map(encode).collect::<Value>().to_string()
     };

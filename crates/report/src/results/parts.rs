@@ -71,6 +71,9 @@ pub struct LoadSummary {
     /// The other end of the error bar; absent if the load generator was punctual.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub best_case: Option<BestCase>,
+    /// The note that says that the number of clients has limited the load. It is stored only among the notes.
+    #[serde(skip)]
+    pub too_few_clients: Option<String>,
     /// Share of the operations that got an answer, in `0..=1`.
     pub availability: Option<f64>,
     /// The longest time without an `ok` while operations were due.

@@ -70,7 +70,7 @@ impl<'a> Exposition<'a> {
                 names => format!("did you mean `{}`?", names.join("` or `")),
             },
         };
-        plan::secret::redact(&hint).chars().filter(|it| !it.is_control()).take(MAX_HINT_CHARACTERS).collect()
+        plan::secret::printable_excerpt(&hint, MAX_HINT_CHARACTERS)
     }
 
     fn matching(&self, selector: &SeriesSelector) -> Vec<SeriesSample<'a>> {

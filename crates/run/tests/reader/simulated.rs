@@ -52,6 +52,7 @@ static QUAKE: FaultKind = FaultKind {
     reveals: "",
     evidence: "",
     phrase: None,
+    impact: fault::FaultImpact::Other,
     needs: &[Requirement::Root],
     options: &[],
     read: |_| Some(Arc::new(Quake)),

@@ -69,7 +69,7 @@ pub fn log_ending(log: &Path) -> String {
     let why =
         if is_disk_full(log) { " because the disk was full: make room, or choose another with `--runs`" } else { "" };
     let tail: String = tails("", log).iter().map(|line| format!("\n  {}", line.to_string().trim_start())).collect();
-    if tail.is_empty() { format!("{why} (its log is empty)") } else { format!("{why}; the end of its log:{tail}") }
+    if tail.is_empty() { format!("{why} (its log is empty)") } else { format!("{why}\nthe end of its log:{tail}") }
 }
 
 /// How a node has ended without a fault.

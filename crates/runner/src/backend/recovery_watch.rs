@@ -67,7 +67,8 @@ impl RecoveryWatch {
         let recovery = plan.checks.recovery;
         let has_own_rules = driver.has_script || driver.runs_jobs || !plan.schedule.moves.is_empty();
         // A node without its disk may need an operator.
-        let wipes_disk = plan.schedule.faults.iter().any(|fault| fault.spec.kind_name() == fault::WIPE.name);
+        let wipes_disk =
+            plan.schedule.faults.iter().any(|fault| fault.spec.kind.impact == fault::FaultImpact::LostDisk);
         let may_lose_nodes = wipes_disk || !plan.schedule.admin.is_empty() || plan.system.info().members.is_some();
         let counts_errors = plan.checks.objectives.iter().any(|it| matches!(it, Objective::ErrorCount(_)));
         if !recovery.required || !recovery.every_node || has_own_rules || may_lose_nodes || counts_errors {

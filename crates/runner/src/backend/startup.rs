@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use base::{NodeId, Time};
-use sut::{CLIENT_PORT, InitOutput, NodeCall, Probe, ReadinessProbe, RunError, Site, StartContext, System};
+use sut::{CLIENT_PORT, InitOutput, NodeCall, Probe, ProbeError, ReadinessProbe, RunError, Site, StartContext, System};
 
 use crate::backend::fixture::{self, ServiceLauncher};
 use crate::backend::listeners;
@@ -23,7 +23,7 @@ const MAX_STEP_PAUSE: Duration = Duration::from_secs(4);
 /// The exit code with which the clients' setup command wants to be retried (`EX_TEMPFAIL`).
 const TRY_AGAIN: i32 = 75;
 
-/// What [`NodeLauncher::start_error`] is told first about a node that never gets ready.
+/// What the error of a node that never gets ready says after the node's name.
 pub const NOT_READY: &str = "did not come up in time";
 
 /// The backend operations that [`start_cluster`] needs.
@@ -78,6 +78,9 @@ pub trait NodeLauncher {
     /// The error for a node that does not come up, with the end of its log.
     fn start_error(&self, node: NodeId, what: &str) -> RunError;
 
+    /// Is told of a node that runs, but has not got ready in time.
+    fn note_late(&mut self, _node: NodeId) {}
+
     /// The node's processes on this machine. A start error says where they listen.
     fn process_ids(&self, _node: NodeId) -> Vec<u32> {
         Vec::new()
@@ -104,12 +107,25 @@ pub struct NotReady {
     pub reason: String,
     /// The exit code, if the probe is a command that has one.
     pub code: Option<i32>,
+    /// The status of the response, if that is what has failed a request.
+    pub status: Option<u16>,
 }
 
 impl NotReady {
     /// A reason, and the exit code of a command.
     pub fn new(reason: String, code: Option<i32>) -> NotReady {
-        NotReady { reason, code }
+        NotReady { reason, code, status: None }
+    }
+}
+
+impl From<ProbeError> for NotReady {
+    fn from(error: ProbeError) -> NotReady {
+        let reason = error.to_string();
+        match error {
+            ProbeError::Exit { status, .. } => NotReady::new(reason, status.code()),
+            ProbeError::Status { status, .. } => NotReady { reason, code: None, status: Some(status) },
+            _ => NotReady::new(reason, None),
+        }
     }
 }
 
@@ -140,7 +156,7 @@ pub fn start_cluster(system: &System, site: &Site, launcher: &mut dyn NodeLaunch
     if let Some(command) = &init {
         for &node in members.iter().take(info.serving_nodes()) {
             let port = || Probe::open_port(site.address(node, CLIENT_PORT), Duration::from_secs(1));
-            startup.wait(node, &|| Some(ReadinessProbe::Request(port())), NOT_READY, &|_| true)?;
+            startup.wait(node, &|| Some(ReadinessProbe::Request(port())), Awaited::Readiness, &|_| true)?;
         }
         if info.init_output.values().is_empty() {
             startup.run(NodeId(0), command, "`system.init`", &is_installed)?
@@ -240,7 +256,7 @@ impl Startup<'_> {
     }
 
     fn wait_ready(&mut self, node: NodeId) -> Result<(), RunError> {
-        self.wait(node, &|| None, NOT_READY, &|_| true)
+        self.wait(node, &|| None, Awaited::Readiness, &|_| true)
     }
 
     /// Runs a command until it succeeds.
@@ -252,7 +268,7 @@ impl Startup<'_> {
         is_transient: &dyn Fn(i32) -> bool,
     ) -> Result<(), RunError> {
         let probe = || Some(ReadinessProbe::Command(command.to_string()));
-        self.wait(node, &probe, &format!("runs, but {name} fails"), is_transient)
+        self.wait(node, &probe, Awaited::Command(name), is_transient)
     }
 
     fn run_after_start(&mut self, nodes: &[NodeId]) -> Result<(), RunError> {
@@ -266,19 +282,19 @@ impl Startup<'_> {
         let attempt = |launcher: &mut dyn NodeLauncher| {
             Ok(launcher.call(NodeCall::Command(command.into()))?.map_err(|reason| NotReady::new(reason, None)))
         };
-        let printed = self.retry(NodeId(0), &attempt, "runs, but `system.init` fails", &|_| true)?;
+        let printed = self.retry(NodeId(0), &attempt, Awaited::Command("`system.init`"), &|_| true)?;
         output.set(&printed).map_err(|why| RunError::Unavailable(format!("`system.init` {why}")))
     }
 
-    /// Repeats a probe until it succeeds. `failure` is the error message if it never does.
+    /// Repeats a probe until it succeeds.
     fn wait(
         &mut self,
         node: NodeId,
         probe: &dyn Fn() -> Option<ReadinessProbe>,
-        failure: &str,
+        awaited: Awaited<'_>,
         is_transient: &dyn Fn(i32) -> bool,
     ) -> Result<(), RunError> {
-        self.retry(node, &|launcher| launcher.probe(node, probe()), failure, is_transient)
+        self.retry(node, &|launcher| launcher.probe(node, probe()), awaited, is_transient)
     }
 
     fn address_hint(&self, node: NodeId) -> Option<String> {
@@ -296,12 +312,12 @@ impl Startup<'_> {
         &mut self,
         node: NodeId,
         attempt: Attempt<'_, T>,
-        failure: &str,
+        awaited: Awaited<'_>,
         is_transient: &dyn Fn(i32) -> bool,
     ) -> Result<T, RunError> {
         let mut pause = MIN_POLL_INTERVAL;
         loop {
-            let NotReady { reason, code } = match attempt(self.launcher)? {
+            let NotReady { reason, code, .. } = match attempt(self.launcher)? {
                 Ok(result) => return Ok(result),
                 Err(failure) => failure,
             };
@@ -312,12 +328,27 @@ impl Startup<'_> {
             }
             if self.launcher.now() >= self.deadline || code.is_some_and(|code| !is_transient(code)) {
                 let hint = self.address_hint(node).map(|hint| format!("; {hint}")).unwrap_or_default();
+                let failure = match awaited {
+                    Awaited::Readiness => {
+                        self.launcher.note_late(node);
+                        NOT_READY.into()
+                    }
+                    Awaited::Command(name) => format!("runs, but {name} fails"),
+                };
                 return Err(self.launcher.start_error(node, &format!("{failure}: {reason}{hint}")));
             }
             self.launcher.sleep(pause)?;
             pause = MAX_POLL_INTERVAL.min(pause + pause / 2);
         }
     }
+}
+
+/// What the start of a node waits for.
+#[derive(Clone, Copy)]
+enum Awaited<'a> {
+    Readiness,
+    /// The success of the command with this name.
+    Command(&'a str),
 }
 
 type Attempt<'a, T> = &'a dyn Fn(&mut dyn NodeLauncher) -> Result<Result<T, NotReady>, RunError>;

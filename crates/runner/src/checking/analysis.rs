@@ -22,6 +22,7 @@ use crate::checking::evidence::credentials::{EXPIRY_HINT, FixedCredential};
 use crate::checking::evidence::{self, Evidence};
 use crate::checking::history_check::HistoryChecker;
 use crate::checking::oracles::OracleFindings;
+use crate::plan::RunOptions;
 use crate::plan::RunPlan;
 use crate::registry::Registry;
 use crate::run_folder::end_record::{self, EndRecord};
@@ -66,11 +67,17 @@ mod waits;
 ///
 /// # Errors
 /// If the history cannot be read or a file cannot be written.
-pub fn write_reports(registry: &Registry, folder: &Folder, limit: Limit) -> Result<RunResults, RunError> {
-    let results = StoredRun { limit, ..StoredRun::open(registry, folder)? }.results(None)?;
+pub fn write_reports(
+    registry: &Registry,
+    folder: &Folder,
+    limit: Limit,
+    options: RunOptions,
+) -> Result<RunResults, RunError> {
+    let mut run = StoredRun { limit, ..StoredRun::open(registry, folder)? };
+    run.plan.execution.options = options;
+    let results = run.results(None)?;
     folder.write("results.json", results.to_json().as_bytes())?;
-    // A search removes the runs that pass.
-    if results.exit_code == 0 && sut::memo::is_run_of_search() {
+    if results.exit_code == 0 && !options.writes_pages_of_pass {
         return Ok(results);
     }
     folder.write("report.html", results.to_html().as_bytes())?;

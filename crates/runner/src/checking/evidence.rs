@@ -157,7 +157,10 @@ impl EvidenceSource<'_> {
         if stops.any(|stop| stop.field("node") == Some(name.as_str())) {
             return Some("a node may stop when its files are damaged");
         }
-        let was_wiped = self.faults.iter().any(|fault| fault.kind == "wipe" && fault.nodes.contains(&name));
+        let was_wiped = self
+            .faults
+            .iter()
+            .any(|fault| fault.impact() == fault::FaultImpact::LostDisk && fault.nodes.contains(&name));
         was_wiped.then_some("a node that lost its disk may need an operator to rejoin")
     }
 

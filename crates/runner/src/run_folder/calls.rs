@@ -131,6 +131,10 @@ pub struct CallFault {
 }
 
 impl CallFault {
+    pub(crate) fn impact(&self) -> fault::FaultImpact {
+        fault::FaultImpact::of_kind(&self.kind)
+    }
+
     /// The fault with this id and kind.
     pub fn new(id: u32, kind: &str) -> CallFault {
         CallFault { id, kind: kind.into() }

@@ -18,7 +18,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-pub use base::escape::shell_word;
+use base::escape::shell_word;
 use plan::secret::redact_file;
 use report::Review;
 use serde::Serialize;

@@ -130,6 +130,10 @@ pub struct FaultRecord {
 }
 
 impl FaultRecord {
+    pub(crate) fn impact(&self) -> fault::FaultImpact {
+        fault::FaultImpact::of_kind(&self.kind)
+    }
+
     /// The record of a fault that begins now.
     pub(crate) fn beginning(injection: &Injection, now: Time) -> FaultRecord {
         let spec = &injection.spec;

@@ -61,7 +61,8 @@ fn kills(planned: &[Injection], nodes: usize, run: &Folder, node: NodeId) -> usi
     let view = ClusterView::new(nodes, Some(NodeId(0)));
     let killing =
         planned.iter().filter(|it| it.actions(&view).iter().any(|action| matches!(action, FaultAction::Kill(_))));
-    let kinds: Vec<&str> = killing.map(|it| it.spec.kind.name).filter(|kind| *kind != "rolling-restart").collect();
+    let unannounced = killing.map(|it| it.spec.kind).filter(|kind| kind.impact != fault::FaultImpact::OrderlyRestart);
+    let kinds = Vec::from_iter(unannounced.map(|kind| kind.name));
     let faults: Vec<FaultRecord> = run.read_lines("faults.jsonl");
     faults.iter().filter(|fault| kinds.contains(&&*fault.kind) && fault.nodes.contains(&node.to_string())).count()
 }

@@ -14,6 +14,7 @@ use crate::checking::analysis;
 use crate::checking::custom_model::CustomModel;
 use crate::checking::oracles;
 use crate::extension::fault_settings::upgrade_binaries;
+use crate::plan::RunOptions;
 use crate::plan::RunPlan;
 use crate::registry::Registry;
 use crate::run_folder::event::Event;
@@ -37,12 +38,21 @@ pub struct RunRequest<'a> {
     pub command: Vec<String>,
     /// Replaces the backend that the plan names.
     pub backend: Option<Box<dyn Backend>>,
+    /// What the run measures, keeps and shows beside its verdict.
+    pub options: RunOptions,
 }
 
 impl<'a> RunRequest<'a> {
     /// A run on the backend that the plan names.
     pub fn new(plan: RunPlan, runs: &'a Path, stop: &'a Stop) -> RunRequest<'a> {
-        RunRequest { plan, runs, stop, command: std::env::args().collect(), backend: None }
+        RunRequest {
+            plan,
+            runs,
+            stop,
+            command: std::env::args().collect(),
+            backend: None,
+            options: RunOptions::default(),
+        }
     }
 
     pub(crate) fn take_backend(&mut self, registry: &Registry) -> Result<Box<dyn Backend>, RunError> {
@@ -74,14 +84,15 @@ pub fn execute_on(
     emit: &mut dyn FnMut(&Event),
 ) -> Result<RunResults, RunError> {
     let _names = request.plan.system.use_node_names();
-    let stop = request.stop;
+    let RunRequest { stop, options, .. } = request;
     let (mut journal, mut outcome) = run_backend(backend, request, emit)?;
     let folder = journal.folder().clone();
     let saved = journal.save(outcome.as_ref().err());
     let is_interrupted = matches!(outcome, Err(RunError::Interrupted { .. }));
     let has_reports = outcome.is_ok() || is_interrupted || folder.salvage().is_some();
     let limit = Limit::new();
-    let analyzed = saved.and_then(|()| has_reports.then(|| analyze(registry, &mut journal, stop, &limit)).transpose());
+    let analyzed =
+        saved.and_then(|()| has_reports.then(|| analyze(registry, &mut journal, stop, &limit, options)).transpose());
     folder.close();
     if let (Ok(Some(results)), true) = (&analyzed, outcome.is_ok() || is_interrupted) {
         let verdict = results.verdict.name().into();
@@ -96,9 +107,16 @@ pub fn execute_on(
     Ok(results.expect("a run without an error has its reports"))
 }
 
-fn analyze(registry: &Registry, journal: &mut Journal<'_>, stop: &Stop, limit: &Limit) -> Result<RunResults, RunError> {
+fn analyze(
+    registry: &Registry,
+    journal: &mut Journal<'_>,
+    stop: &Stop,
+    limit: &Limit,
+    options: RunOptions,
+) -> Result<RunResults, RunError> {
     journal.phase("check")?;
-    let results = stop.cancelling(limit, || analysis::write_reports(registry, journal.folder(), limit.clone()))?;
+    let results =
+        stop.cancelling(limit, || analysis::write_reports(registry, journal.folder(), limit.clone(), options))?;
     if results.verdict == report::Verdict::Valid {
         journal.folder().remove_data();
     }
@@ -112,7 +130,8 @@ pub(crate) fn run_backend<'a>(
     request: RunRequest<'_>,
     emit: &'a mut dyn FnMut(&Event),
 ) -> Result<(Journal<'a>, Result<(), RunError>), RunError> {
-    let RunRequest { mut plan, runs, stop, command, .. } = request;
+    let RunRequest { mut plan, runs, stop, command, options, .. } = request;
+    plan.execution.options = options;
     crate::reading::remote_writes::check_scenarios(&plan)?;
     if let Some(bin) = upgrade_binaries(&plan.schedule.faults).find(|bin| sut::find_program(bin).is_none()) {
         return Err(RunError::Unavailable(format!("the program `{bin}` of the upgrade is missing; build it first")));

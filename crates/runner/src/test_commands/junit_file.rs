@@ -6,13 +6,13 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use crate::test_output::junit::{self, JunitCase};
+use base::escape::shell_word;
 use sut::RunError;
 
 use super::sdk::SdkOutput;
 use crate::plan::RunPlan;
 use crate::plan::test_commands::{JUNIT_PLACEHOLDER, JunitSource, PlannedTest};
 use crate::run_folder::event::Event;
-use crate::run_folder::folder::shell_word;
 use crate::stop::Stop;
 
 const LOCK_POLL_INTERVAL: std::time::Duration = std::time::Duration::from_millis(10);

@@ -9,6 +9,7 @@ use crate::explore::run::Run;
 use crate::explore::steps::StepTrace;
 use crate::sim_fault::SimFault;
 use crate::steps::{Step, sending_step};
+use crate::trace::LineKind;
 
 /// The distance between two lanes, in pixels.
 const LANE: f64 = 170.0;
@@ -78,7 +79,10 @@ impl Lanes {
         let mut names: BTreeMap<u16, Vec<String>> = BTreeMap::new();
         for step in steps {
             let (Step::Invoke(client, _) | Step::Administer(client, ..)) = step.stage.step else { continue };
-            let name = step.lines.iter().find_map(|line| Some(line.text.split_once(" invokes ")?.0));
+            let name = step.lines.iter().find_map(|line| match &line.kind {
+                LineKind::Invocation { client } => Some(client.as_str()),
+                _ => None,
+            });
             let names = names.entry((servers + client as usize) as u16).or_default();
             names.extend(name.filter(|name| !names.iter().any(|other| other == name)).map(str::to_string));
         }
@@ -147,8 +151,10 @@ fn draw_step(svg: &mut Svg, lanes: &Lanes, rows: &BTreeMap<u32, usize>, y: f64, 
 /// The log line that gives the effect of a step, without the participant's name, which its lane
 /// already shows.
 fn note(step: &StepTrace) -> String {
-    let lines = || step.lines.iter().map(|line| line.text.as_str());
-    let text = lines().rfind(|text| !text.contains(" → n") && !text.contains(" → c") || text.contains("ok "));
-    let text = text.unwrap_or_default();
-    text.split_once(": ").map_or(text, |(name, rest)| if name.contains(' ') { text } else { rest }).to_owned()
+    let Some(line) = step.lines.iter().rfind(|line| line.kind != LineKind::Delivery) else { return String::new() };
+    match &line.kind {
+        LineKind::Timer { timer, .. } => format!("timer {timer} fires"),
+        LineKind::Action(action) => action.clone(),
+        _ => line.text.clone(),
+    }
 }

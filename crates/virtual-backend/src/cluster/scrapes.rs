@@ -17,7 +17,7 @@ impl ScrapeSender for VirtualCluster<'_> {
     }
 
     fn poll_scrape(&mut self, node: NodeId) -> Option<ScrapeResult> {
-        let result = self.scrapes.get_mut(&node)?.poll()?;
+        let result = self.scrapes.get_mut(&node)?.poll()?.map_err(|error| error.to_string());
         self.scrapes.remove(&node);
         Some(result)
     }

@@ -67,10 +67,7 @@ impl ImageProgress<'_> {
         result.map_err(|error| RunError::Unavailable(format!("{} cannot be had: {error}", self.image)))
     }
 
-    /// A search prints no notes of its runs, but its status line has the phase of the first.
     fn show(&mut self, phase: String) {
-        if sut::memo::is_run_of_search() {
-            (self.emit)(&Event::Phase { at: 0.0, phase });
-        }
+        (self.emit)(&Event::Phase { at: 0.0, phase });
     }
 }

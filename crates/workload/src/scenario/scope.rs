@@ -1,6 +1,7 @@
 //! Tracks which values are defined at each step of a scenario, so that an undefined placeholder is
 //! reported before the run starts.
 
+use base::Problem;
 use plan::Table;
 
 use super::data::DataFile;
@@ -92,8 +93,8 @@ impl<'a> PlaceholderScope<'a> {
     pub(super) fn check(&self, table: &Table<'_>, key: &str, text: &StepTemplate) {
         check_calls(table, key, text);
         for (placeholder, style) in text.styled_placeholders().filter(|(placeholder, _)| !self.is_known(placeholder)) {
-            if let Some((message, help)) = self.describe_undefined(placeholder) {
-                table.error(key, message, help);
+            if let Some(problem) = self.describe_undefined(placeholder) {
+                table.problem(key, problem);
             } else if let Some((name, column)) = placeholder.split_once('.')
                 && let Some(data) = self.data.iter().find(|data| data.name == name)
             {
@@ -102,34 +103,37 @@ impl<'a> PlaceholderScope<'a> {
         }
     }
 
-    fn describe_undefined(&self, placeholder: &str) -> Option<(String, String)> {
+    fn describe_undefined(&self, placeholder: &str) -> Option<Problem> {
         if let Some((name, column)) = placeholder.split_once('.') {
             let Some(data) = self.data.iter().find(|data| data.name == name) else {
                 if name == "fn" {
-                    return Some((format!("`{{{placeholder}}}` is no call of a function"), known_functions()));
+                    return Some(Problem::new(
+                        format!("`{{{placeholder}}}` is no call of a function"),
+                        known_functions(),
+                    ));
                 } else if name == "taken" {
                     let help = "it works in `check`, for a value that the same step takes";
-                    return Some((format!("nothing gives `{{{placeholder}}}` a value"), help.to_string()));
+                    return Some(Problem::new(format!("nothing gives `{{{placeholder}}}` a value"), help));
                 } else if matches!(name, "now" | "random") {
                     let help =
                         "write `{now}`, `{now.s}`, `{now.ms}`, or `{random 1..100}` with the smaller number first";
-                    return Some((format!("nothing gives `{{{placeholder}}}` a value"), help.to_string()));
+                    return Some(Problem::new(format!("nothing gives `{{{placeholder}}}` a value"), help));
                 }
                 let near = plan::nearest(name, self.data.iter().map(|data| data.name.as_str()));
                 let help = near.map(|near| format!("did you mean `{{{near}.{column}}}`?"));
                 let help = help.unwrap_or_else(|| format!("add `[workload.data.{name}]` with `file = \"{name}.csv\"`"));
-                return Some((format!("there is no data `{name}` for `{{{placeholder}}}`"), help));
+                return Some(Problem::new(format!("there is no data `{name}` for `{{{placeholder}}}`"), help));
             };
             let columns = data.columns.as_ref().filter(|columns| !columns.iter().any(|known| known == column))?;
             let help = match plan::nearest(column, columns.iter().map(String::as_str)) {
                 Some(near) => format!("did you mean `{{{name}.{near}}}`?"),
                 None => format!("it has {}", columns.join(", ")),
             };
-            return Some((format!("`{}` has no column `{column}`", data.file), help));
+            return Some(Problem::new(format!("`{}` has no column `{column}`", data.file), help));
         }
         if let Some((_, step)) = self.taken.iter().find(|(taken, _)| taken == placeholder) {
             let message = format!("`{{{placeholder}}}` is not known yet: the step `{step}` takes it");
-            return Some((
+            return Some(Problem::new(
                 message,
                 format!("use it in a later step, or `{{taken.{placeholder}}}` in that step's `check`"),
             ));
@@ -147,7 +151,7 @@ impl<'a> PlaceholderScope<'a> {
                 "take it from the answer of an earlier step: `take = {{ {placeholder} = \"/{placeholder}\" }}`; braces as such are `{{{{{placeholder}}}}}`"
             ),
         };
-        Some((format!("nothing gives `{{{placeholder}}}` a value"), help))
+        Some(Problem::new(format!("nothing gives `{{{placeholder}}}` a value"), help))
     }
 }
 

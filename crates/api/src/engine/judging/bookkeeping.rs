@@ -2,7 +2,7 @@
 //!
 //! A name only raises the question. What the first replay of a recording does to the table answers it.
 
-use import::openapi::words;
+use base::names::words;
 
 /// Frameworks join the words of a name, so these count anywhere in it.
 const BOOKKEEPING_PARTS: [&str; 9] =

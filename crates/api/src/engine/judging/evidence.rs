@@ -219,7 +219,7 @@ impl PreconditionEvidence {
         one.iter().any(|ours @ (path, _)| {
             let name = path.rsplit('.').next().unwrap_or_default();
             let Some(theirs) = other.iter().find(|(other, _)| other == path) else { return false };
-            (import::openapi::is_id(name) || plan::secret::is_secret_name(name))
+            (base::names::is_id(name) || plan::secret::is_secret_name(name))
                 && of_refusals.iter().all(|(other, _)| other != path)
                 && ours != theirs
                 && !(in_turn.contains(ours) && in_turn.contains(theirs))

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use import::openapi::is_id;
+use base::names::is_id;
 use serde_json::Value;
 
 use super::observation::{Observation, Reading};

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::stores::{Row, RowChange, Table};
-use import::openapi::is_id;
+use base::names::is_id;
 use import::values::noun;
 use serde_json::Value;
 

@@ -1,8 +1,9 @@
 //! Finds the parents that the run does not create: those of `api.ids`, the logged-in user, and the
 //! entries of lists, like `/servers/localhost`. The run creates below them, and leaves them alone.
 
+use base::names::is_id;
+use import::openapi::Endpoint;
 use import::openapi::paths::{ends_in_parameter, parameters};
-use import::openapi::{Endpoint, is_id};
 use serde_json::Value;
 
 use crate::engine::abort::ApiResult;
@@ -89,7 +90,7 @@ async fn from_list(app: &mut TestedApp, map: &PathMap<'_>, endpoint: &Endpoint) 
     let item_path = endpoint.path.trim_end_matches(".json").to_string() + ITEM;
     let below = map.endpoints.iter().find(|it| import::openapi::paths::is_prefix(&item_path, &it.path));
     let parameter = below.map_or("id", |it| parameters(&it.path)[0]);
-    let last_word = import::openapi::words(parameter).pop().unwrap_or_default();
+    let last_word = base::names::words(parameter).pop().unwrap_or_default();
     let usual = [parameter, &last_word].into_iter().chain(GENERIC_NAMES).map(String::from);
     let ids = scalar_fields(entry).into_iter().map(|(field, _)| field).filter(|field| is_id(field));
     let Some(field) = usual.chain(ids).find(|field| entry.get(field).is_some()) else { return Ok(None) };

@@ -3,8 +3,9 @@
 //! All later writes go to the addresses that are found here. So an address counts only if it returns
 //! the text that was made up for the object, for both objects, and a made-up key does not.
 
+use base::names::is_id;
+use import::openapi::Endpoint;
 use import::openapi::paths::{is_prefix, parameters};
-use import::openapi::{Endpoint, is_id};
 use serde_json::Value;
 
 use super::answers::absent_like;

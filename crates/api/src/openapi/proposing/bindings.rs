@@ -1,7 +1,8 @@
 //! Finds the object that an endpoint is about, and the values for the parameters of its path.
 
+use base::names::is_id;
 use import::openapi::paths::{is_prefix, parameters, parent, shape};
-use import::openapi::{Endpoint, InputField, has_word, is_id};
+use import::openapi::{Endpoint, InputField, has_word};
 use serde_json::{Value, json};
 
 use super::bodies::is_own_id;

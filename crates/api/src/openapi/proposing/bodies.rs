@@ -1,7 +1,8 @@
 //! Makes requests for an endpoint: its required parameters, and bodies with values that may fit.
 
+use base::names::{is_id, words};
 use import::openapi::paths::singular;
-use import::openapi::{Endpoint, InputField, free_text_rank, has_word, is_id, words};
+use import::openapi::{Endpoint, InputField, free_text_rank, has_word};
 use serde_json::{Map, Value, json};
 
 use super::drafts::{RequestDraft, element};

@@ -10,8 +10,10 @@ pub(crate) mod csrf;
 pub(crate) mod requests;
 pub(crate) mod tokens;
 
+use base::names::mentions_csrf;
+use base::names::words;
 use import::openapi::paths::{parameters, shape};
-use import::openapi::{ApiDescription, Endpoint, has_word, words};
+use import::openapi::{ApiDescription, Endpoint, has_word};
 
 use super::bodies::BodyMaker;
 use super::paths::PathMap;
@@ -54,7 +56,7 @@ pub(crate) fn own_user_reads(description: &ApiDescription) -> Vec<RequestTemplat
 }
 
 pub(crate) fn listed_csrf_read(description: &ApiDescription) -> Option<RequestTemplate> {
-    reads(description, csrf::is_mentioned).into_iter().next()
+    reads(description, mentions_csrf).into_iter().next()
 }
 
 /// The paths that may offer the CSRF token for a login.

@@ -1,7 +1,8 @@
 //! Guesses where a new object can be read, and with which of its values. Names only order these guesses.
 
+use base::names::{is_id, words};
 use import::openapi::paths::{ends_in_parameter, is_prefix, parameters, parent, shape};
-use import::openapi::{Endpoint, has_word, is_id, words};
+use import::openapi::{Endpoint, has_word};
 use serde_json::{Value, json};
 
 use super::bindings;

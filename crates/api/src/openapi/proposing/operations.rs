@@ -1,7 +1,8 @@
 //! Proposes the operations of a write: one update for each field of an object, or one action.
 
+use base::names::words;
 use import::openapi::paths::{ends_in_parameter, is_prefix, parent, shape, singular};
-use import::openapi::{Endpoint, has_word, words};
+use import::openapi::{Endpoint, has_word};
 use serde_json::{Value, json};
 
 use super::bindings::{self, Binding};
@@ -135,10 +136,10 @@ fn kind_on_object(map: &PathMap<'_>, endpoint: &Endpoint, bound: &Binding<'_>) -
 fn subject_in_body<'a>(api: &ApiFile, map: &'a PathMap<'a>, endpoint: &Endpoint) -> Option<&'a PlacedResource<'a>> {
     let is_reference = |RequestInput { field, place }: &RequestInput<'_>| {
         if map.policy.is_disposable() {
-            (field.is_required || import::openapi::is_id(place)) && field.kind != "boolean" && field.kind != "object"
+            (field.is_required || base::names::is_id(place)) && field.kind != "boolean" && field.kind != "object"
         } else {
             let names_one = field.is_required && field.kind != "array" && !place.contains('.');
-            endpoint.method == "POST" && names_one && import::openapi::is_id(place)
+            endpoint.method == "POST" && names_one && base::names::is_id(place)
         }
     };
     inputs(endpoint).into_iter().filter(is_reference).find_map(|input| map.referred(api, &input.field.name, None))

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base::names::{is_id, words};
 use import::openapi::paths::{ends_in_parameter, parameters, shape};
-use import::openapi::{Endpoint, InputField, RouteMap, is_id, words};
+use import::openapi::{Endpoint, InputField, RouteMap};
 use serde_json::Value;
 
 use super::safety::SafetyPolicy;

@@ -4,7 +4,8 @@
 
 use std::sync::LazyLock;
 
-use import::openapi::{has_word, is_id, words};
+use base::names::{is_id, words};
+use import::openapi::has_word;
 use regex::Regex;
 use serde_json::{Value, json};
 

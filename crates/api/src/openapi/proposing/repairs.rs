@@ -218,7 +218,7 @@ impl BlamedInput<'_> {
         let mut with_choices = field.clone();
         with_choices.choices = complaint.choices(&field.name, sent);
         // A list of allowed values may be that of other people's objects.
-        let may_name_object = import::openapi::is_id(&field.name) || self.maker.map.is_noun(&field.name);
+        let may_name_object = base::names::is_id(&field.name) || self.maker.map.is_noun(&field.name);
         if may_name_object && !self.maker.policy.is_disposable() {
             return Vec::new();
         }

@@ -5,8 +5,9 @@
 //! harmless: it names an object of the run or carries a fresh name, and none of its values can name
 //! another object. Names can forbid a write, but never replace that evidence.
 
+use base::names::{is_id, words};
 use import::openapi::paths::{noun, singular};
-use import::openapi::{Endpoint, InputField, has_word, is_id, words};
+use import::openapi::{Endpoint, InputField, has_word};
 use serde_json::Value;
 
 use super::drafts::RequestDraft;

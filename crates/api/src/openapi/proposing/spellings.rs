@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use base::names::words;
+use import::openapi::Endpoint;
 use import::openapi::paths::{ends_in_parameter, noun, parameters};
-use import::openapi::{Endpoint, words};
 
 use crate::engine::file::template::{plain_text, url_escaped};
 

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base::names::{is_id, words};
+use import::openapi::Endpoint;
 use import::openapi::paths::{is_prefix, shape};
-use import::openapi::{Endpoint, is_id, words};
 
 use super::drafts::inputs;
 

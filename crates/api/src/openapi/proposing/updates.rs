@@ -1,6 +1,7 @@
 //! Proposes one update for each field of an object, in the style that its endpoint takes.
 
-use import::openapi::{Endpoint, InputField, free_text_rank, has_word, is_id};
+use base::names::is_id;
+use import::openapi::{Endpoint, InputField, free_text_rank, has_word};
 use serde_json::{Map, Value, json};
 
 use super::bodies::{BodyMaker, Fullness, is_own_id};
@@ -194,7 +195,7 @@ fn is_mask(place: &str) -> bool {
 fn with_masks<'e>(draft: RequestDraft<'e>, place: &str) -> Vec<RequestDraft<'e>> {
     let Some(mask) = inputs(draft.endpoint).into_iter().find(|input| is_mask(&input.place)) else { return vec![draft] };
     let (outer, inner) = place.split_once('.').unwrap_or((place, place));
-    let mut names = vec![inner.to_string(), place.into(), outer.into(), import::openapi::words(inner).join("_")];
+    let mut names = vec![inner.to_string(), place.into(), outer.into(), base::names::words(inner).join("_")];
     names.dedup();
     let with_mask = |name: String| {
         let mut masked = draft.clone();

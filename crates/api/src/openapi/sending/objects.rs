@@ -189,7 +189,7 @@ impl ApiObject {
 
     /// `None` if it has no id. A name that the run has made up needs no label.
     fn for_observation(&self, api: &ApiFile, tag: &str) -> Option<OwnObject> {
-        let key = api.resource(&self.resource)?.key_field().filter(|key| import::openapi::is_id(key));
+        let key = api.resource(&self.resource)?.key_field().filter(|key| base::names::is_id(key));
         let id = key.and_then(|key| field_at(&self.fields, key)).or(self.fields.get("id"))?;
         let original = api.original_name(&self.resource);
         let label = match &self.marker {
@@ -199,7 +199,7 @@ impl ApiObject {
         };
         let names_such_object = |value: &Value| {
             let mut names = placeholders(value.as_str().unwrap_or_default()).filter_map(|name| name.split_once('.'));
-            names.any(|(resource, field)| api.original_name(resource) == original && import::openapi::is_id(field))
+            names.any(|(resource, field)| api.original_name(resource) == original && base::names::is_id(field))
         };
         let requests = api.resources.iter().map(|it| &it.create).chain(api.operations.iter().map(|it| &it.request));
         let bodies = requests.filter(|request| request.body.contains(original));
@@ -208,11 +208,11 @@ impl ApiObject {
         let mut sent_as =
             BTreeSet::from_iter(references.filter_map(|(path, _)| Some(path.rsplit('.').next()?.to_string())));
         // Every object has an `id`, and it is that of its own table.
-        sent_as.retain(|field| import::openapi::words(field).len() > 1 || !import::openapi::is_id(field));
+        sent_as.retain(|field| base::names::words(field).len() > 1 || !base::names::is_id(field));
         Some(OwnObject {
             label,
             id: plain_text(id),
-            noun: import::openapi::words(original.trim_end_matches(|it: char| it.is_ascii_digit())).pop()?,
+            noun: base::names::words(original.trim_end_matches(|it: char| it.is_ascii_digit())).pop()?,
             sent_as: Vec::from_iter(sent_as),
             is_result: self.is_result,
         })

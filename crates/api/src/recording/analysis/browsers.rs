@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use base::Time;
+use base::names::mentions_csrf;
 use drivers::http::cookies::SiteCookies;
 use import::html::hidden_fields;
 use import::values::{ValueContext, may_be_token, percent_decoded};
@@ -58,7 +59,7 @@ impl Browsers {
     /// `shared` has the values that these users have not got themselves.
     pub fn fill(&mut self, step: &RecordedStep, shared: Option<&LiveValues>, now: Time) -> LiveRequest {
         let user = self.users.entry(step.user).or_default();
-        let csrf_cookie = user.cookies_for(step, now).into_iter().find(|(name, _)| is_csrf_name(name));
+        let csrf_cookie = user.cookies_for(step, now).into_iter().find(|(name, _)| mentions_csrf(name));
         let csrf_cookie = csrf_cookie.map(|(_, value)| percent_decoded(&value));
         let mut sources = BTreeSet::new();
         let mut received_ids = BTreeSet::new();
@@ -72,7 +73,7 @@ impl Browsers {
             }
             let known = known.map(|(_, it)| (it.text.clone(), it.step));
             let Some((text, source)) = known.or_else(|| user.form_tokens.get(&context.name).cloned()) else {
-                let is_csrf_header = is_csrf_name(&context.name) && step.request.header(&context.name).is_some();
+                let is_csrf_header = mentions_csrf(&context.name) && step.request.header(&context.name).is_some();
                 return if is_csrf_header { csrf_cookie.clone() } else { None };
             };
             if text != recorded {
@@ -179,9 +180,4 @@ pub(crate) fn access_token(response: &ApiResponse) -> Option<(String, String)> {
         |name: &str| import::openapi::has_word(name, &["token", "jwt", "access"]) && !name.contains("refresh");
     let mut fields = scalar_fields(&response.json).into_iter().map(|(name, value)| (name, plain_text(&value)));
     fields.find(|(name, text)| is_access_token(name) && may_be_token(text))
-}
-
-pub(crate) fn is_csrf_name(name: &str) -> bool {
-    let name = name.to_ascii_lowercase();
-    name.contains("csrf") || name.contains("xsrf")
 }

@@ -116,7 +116,7 @@ impl RecordingCopy {
 
 impl SecretVariable {
     fn new(secret: &RecordedSecret, earlier: &[SecretVariable]) -> SecretVariable {
-        let mut words = import::openapi::words(&secret.first_field);
+        let mut words = base::names::words(&secret.first_field);
         words.retain(|word| word != "x" && word.chars().all(|it| it.is_ascii_alphanumeric()));
         let field = if words.is_empty() { "secret".into() } else { words.join("_") };
         let stem = format!("RECORDED_{}", field.to_ascii_uppercase());

@@ -276,7 +276,7 @@ impl ResponseComparison<'_> {
 
 /// Whether one name has all words of the other, as `amount_received` has that of `amount`.
 fn is_same_word(sent: &str, received: &str) -> bool {
-    let [sent, received] = [sent, received].map(|name| BTreeSet::from_iter(import::openapi::words(name)));
+    let [sent, received] = [sent, received].map(|name| BTreeSet::from_iter(base::names::words(name)));
     !sent.is_empty() && (sent.is_subset(&received) || received.is_subset(&sent))
 }
 

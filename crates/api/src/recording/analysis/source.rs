@@ -242,7 +242,7 @@ impl RecordedStep {
     }
 
     pub fn is_named_like(&self, parts: &[&str]) -> bool {
-        let name = import::openapi::words(&self.name).concat();
+        let name = base::names::words(&self.name).concat();
         parts.iter().any(|part| name.contains(part))
     }
 

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::stores::{Row, RowChange};
-use import::openapi::is_id;
+use base::names::is_id;
 use serde_json::Value;
 
 use super::ownership::inserted_rows;

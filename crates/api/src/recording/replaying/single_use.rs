@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use crate::stores::RowChange;
+use base::names::mentions_csrf;
 use import::values::may_be_token;
 
 use super::replay::Replay;
 use super::watching::WatchedStep;
 use crate::engine::file::recording::StepRole;
-use crate::recording::analysis::browsers::{access_token, is_csrf_name};
+use crate::recording::analysis::browsers::access_token;
 use crate::recording::analysis::second_user::token_source;
 
 pub(super) fn assign(replay: &mut Replay, watched: &[WatchedStep]) {
@@ -40,7 +41,7 @@ fn has_effect(step: &WatchedStep) -> bool {
 fn uses_up_token(WatchedStep { outcome, activity, .. }: &WatchedStep) -> bool {
     let request = &outcome.sent.request;
     let mut fields = [request.query_fields(), request.body_fields()].concat();
-    fields.retain(|(context, _)| context.is_secret() && !context.is_password() && !is_csrf_name(&context.name));
+    fields.retain(|(context, _)| context.is_secret() && !context.is_password() && !mentions_csrf(&context.name));
     let is_used_up = |change: &RowChange, token: &str| {
         let has_token = change.before.iter().flatten().any(|(_, cell)| cell.as_str() == Some(token));
         has_token && change.after != change.before

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use base::Seed;
-use import::values::{ValueContext, is_date, is_id, is_uuid, is_variable, may_be_token, of_same_form};
+use base::names::is_id;
+use import::values::{ValueContext, is_date, is_uuid, is_variable, may_be_token, of_same_form};
 use serde_json::Value;
 
 use super::remember;

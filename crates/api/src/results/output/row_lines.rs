@@ -90,7 +90,7 @@ impl RowTable<'_> {
                 telling.contains(column.as_str()) || self.has_other_values(column) || telling_names.contains(*column);
             let says_little =
                 matches!(value.as_str(), Some("<time>" | "<secret>")) || value.is_boolean() || **value == 0;
-            (!is_telling, says_little, !self.sent.contains(&plain_text(value)), !import::openapi::is_id(column))
+            (!is_telling, says_little, !self.sent.contains(&plain_text(value)), !base::names::is_id(column))
         });
         let show = |(column, value): &(&String, &Value)| format!("{column} = {}", short_cell(value));
         let key = row[KEY].as_str().map(|key| format!("({}) ", short(key))).unwrap_or_default();

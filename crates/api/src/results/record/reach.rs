@@ -38,7 +38,7 @@ impl ApiReach {
     pub fn add(&mut self, obstacle: &Obstacle) {
         let cause = match obstacle {
             Obstacle::MissingId(name) => {
-                *self.missing_ids.entry(name.replace(char::is_control, " ")).or_default() += 1;
+                *self.missing_ids.entry(base::escape::printable_line(name)).or_default() += 1;
                 UnlearntCause::MissingId
             }
             Obstacle::Refused(_) => UnlearntCause::Refused,

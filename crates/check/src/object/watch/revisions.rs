@@ -21,7 +21,7 @@ use crate::object::{Exactness, Findings, KeyHistory, Object, each_key};
 mod tests;
 
 /// Watchers of a key whose changes have revisions.
-pub static WATCH_BY_REVISION: Object = Object {
+pub const WATCH_BY_REVISION: Object = Object {
     name: "watch",
     summary: "a watch returns every change from its start revision on, once and in order",
     exactness: Exactness::Exact,

@@ -4,7 +4,8 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::exit::{CliResult, unwritable};
+use terminal::exit::{CliResult, unwritable};
+
 use crate::secret_files::free_path;
 
 pub(super) struct RecordingDestination<'a> {

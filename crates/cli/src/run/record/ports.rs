@@ -11,9 +11,9 @@ use base::NodeId;
 use deployments::compose::{ComposeSystem, PublishedPort};
 use import::recorder::{Recording, Upstream};
 use run::{RunError, RunPlan};
+use terminal::exit::{CliResult, Exit};
 
 use crate::arguments::Setting;
-use crate::exit::{CliResult, Exit};
 
 /// Media servers publish thousands.
 const MAX_PORTS_OF_SERVICE: usize = 32;

@@ -256,5 +256,5 @@ impl<'a> DraftedNodes<'a> {
 
 /// One line, whatever the names in it contain.
 fn comment(text: &str) -> String {
-    format!("# {}\n", text.replace(char::is_control, " "))
+    format!("# {}\n", base::escape::printable_line(text))
 }

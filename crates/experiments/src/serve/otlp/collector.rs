@@ -34,8 +34,7 @@ fn rejection(body: &[u8]) -> Option<String> {
     // JSON has 64-bit numbers as texts, but may also have them as numbers.
     let count = &partial["rejectedDataPoints"];
     let count = count.as_u64().or_else(|| count.as_str()?.parse().ok()).filter(|count| *count > 0)?;
-    let message =
-        String::from_iter(partial["errorMessage"].as_str().unwrap_or_default().chars().map(base::escape::printable));
+    let message = base::escape::printable_line(partial["errorMessage"].as_str().unwrap_or_default());
     Some(format!("has rejected {count} points: {}", base::text::shortened(&message, 200)))
 }
 

@@ -2,7 +2,7 @@
 
 use crate::run_index::{FailureGroup, FailureStatus, IndexedRun, IndexedSearch, RunKind, SearchFailure};
 use base::draw::{Markup, html, markup};
-use runner::folder::shell_word;
+use base::escape::shell_word;
 
 use super::{or_else, status, text};
 use crate::serve::files::PrivateFiles;

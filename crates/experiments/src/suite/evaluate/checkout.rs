@@ -74,7 +74,7 @@ impl Checkout {
         }
         let help = "write paths relative to the plan, and keep the suite and its plans out of `.gitignore`";
         Err(SuiteError::BadData(format!(
-            "error: the case `{}` names files in `{original}`, which is not patched; {help}",
+            "the case `{}` names files in `{original}`, which is not patched; {help}",
             job.id
         )))
     }
@@ -89,7 +89,7 @@ impl Checkout {
         }
         let patch = patch.display();
         let why = String::from_utf8_lossy(&output.stderr);
-        Err(SuiteError::BadData(format!("error: `{patch}` does not apply to `{}`:\n{why}", self.original.display())))
+        Err(SuiteError::BadData(format!("`{patch}` does not apply to `{}`:\n{why}", self.original.display())))
     }
 
     /// Runs the build command in the current folder. Returns the failure message; `None` on

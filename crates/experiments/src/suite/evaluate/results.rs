@@ -113,9 +113,7 @@ impl Mutant {
     pub fn explanation(&self) -> String {
         let first = |status| self.trials.iter().find(|trial| trial.status == status);
         match (first(CaseStatus::Failed).or(first(CaseStatus::Error)), &self.build_error) {
-            (Some(trial), _) => {
-                format!("{}: {}", trial.id, trial.headline().trim_start_matches("expected valid, but it is "))
-            }
+            (Some(trial), _) => format!("{}: {}", trial.id, trial.headline()),
             (None, Some(error)) => format!("it does not build: {}", error.lines().next().unwrap_or_default()),
             (None, None) => String::new(),
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use base::names::is_id;
 use serde_json::Value as Json;
 
 use super::typed::VisitValue;
@@ -10,7 +11,6 @@ use crate::har::Chain;
 use crate::html::{self, Markup};
 use crate::request::literal;
 use crate::toml::{Settings, Value};
-use crate::values::is_id;
 
 const MAX_FIELDS: usize = 3;
 const SENTENCE_BYTES: std::ops::RangeInclusive<usize> = 6..=120;

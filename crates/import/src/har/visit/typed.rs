@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
+use plan::secret::names_credential;
+
 use super::places::{self, Place};
-use crate::credentials::is_secret;
 use crate::draft::Step;
 use crate::har::Chain;
 use crate::request::{HttpRequest, fixed_text, literal};
@@ -132,7 +133,7 @@ fn without_placeholders(places: Vec<Place>) -> Vec<Place> {
 fn is_candidate(Place { context, may_be_typed, .. }: &Place) -> bool {
     *may_be_typed
         && !context.is_password()
-        && (context.is_in_path() || !is_secret(&context.name))
+        && (context.is_in_path() || !names_credential(&context.name))
         && context.name != "query"
 }
 

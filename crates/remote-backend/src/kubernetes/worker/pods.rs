@@ -84,9 +84,7 @@ impl PodControl {
         send_to_all(changes.paused.values().flat_map(BTreeMap::values), Signal::CONT);
         let deadline = Instant::now() + EXIT_TIMEOUT;
         for child in &mut changes.children {
-            while matches!(child.try_wait(), Ok(None)) && Instant::now() < deadline {
-                std::thread::sleep(Duration::from_millis(10));
-            }
+            sut::ends_within(child, deadline.saturating_duration_since(Instant::now()));
             let _ = child.kill();
         }
         for network in changes.networks.values() {

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::Path;
 
+use base::escape::shell_word;
 use testbed::{RunTag, UndoShell};
 
 /// When the shell exits, this kills the processes that have `$tag` in their environment, and removes
@@ -22,8 +23,8 @@ pub(super) struct Watchdog(UndoShell);
 impl Watchdog {
     pub fn start(tag: &RunTag, folder: &Path) -> io::Result<Watchdog> {
         let (name, value) = tag.variable();
-        let tag = sut::shell::quote_after("", &format!("{name}={value}"));
-        let folder = sut::shell::quote_after("", &folder.to_string_lossy());
+        let tag = shell_word(&format!("{name}={value}"));
+        let folder = shell_word(&folder.to_string_lossy());
         UndoShell::start(&format!("tag={tag}\nfolder={folder}\n{PRELUDE}")).map(Watchdog)
     }
 

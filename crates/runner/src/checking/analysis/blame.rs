@@ -16,8 +16,6 @@ use crate::run_folder::calls::{self, CallRecord};
 
 /// More requests explain nothing.
 pub(super) const MAX_REQUESTS: usize = 6;
-/// The faults that make a call fail.
-const BREAKING_FAULTS: [&str; 3] = ["lost-reply", "reset", "http-error"];
 /// An exit that comes later than this after a call is not put down to it.
 const MAX_TIME_TO_EXIT: Duration = Duration::from_secs(1);
 
@@ -58,7 +56,7 @@ impl StoredRun {
         let exit = Time(finding.fields.remove(EXIT_TIME)?.parse().ok()?);
         let node = finding.field("node")?;
         let is_cause = |call: &CallRecord| {
-            let is_broken = call.fault.as_ref().is_some_and(|fault| BREAKING_FAULTS.contains(&fault.kind.as_str()));
+            let is_broken = call.fault.as_ref().is_some_and(|fault| fault.impact().breaks_call());
             is_broken && call.from == node && call.sent <= exit && exit.since(call.sent) <= MAX_TIME_TO_EXIT
         };
         let call = calls::read(&self.folder).into_iter().rfind(is_cause)?;

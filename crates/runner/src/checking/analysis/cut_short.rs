@@ -12,6 +12,8 @@ use crate::checking::oracles::{self, OracleFindings};
 use crate::run_folder::event::Event;
 use crate::run_folder::record::CAUSE_FILE;
 
+mod stored;
+
 const REASON: &str = "the run did not finish";
 
 impl StoredRun {
@@ -48,7 +50,7 @@ impl StoredRun {
         let unknown_cause =
             if self.metrics.is_some() { "it was interrupted or failed" } else { "it was killed, or still runs" };
         let mut found = [Finding::new(FindingKind::CutShort)
-            .with_detail(cause.as_deref().map_or(unknown_cause, without_introduction))];
+            .with_detail(cause.as_deref().map_or(unknown_cause, stored::without_introduction))];
         let check = Check::from_findings(report::checks::FINISHED, &mut found);
         findings.extend(found);
         check
@@ -62,12 +64,6 @@ impl StoredRun {
             result.overruled(ObjectiveStatus::Unknown, REASON)
         }
     }
-}
-
-/// Only the first line of an error is stored. Its end may introduce the others, as in `; the end of its log:`.
-fn without_introduction(line: &str) -> &str {
-    let Some(rest) = line.trim_end().strip_suffix(':') else { return line };
-    rest.rsplit_once("; ").map_or(rest, |(start, _)| start)
 }
 
 /// Makes a node's finding a warning: a fault may have kept it down, or the signal may have reached it too.

@@ -2,12 +2,13 @@
 //! measurement, so every analysis begins with them.
 
 use base::Time;
+use base::escape::shell_word;
 use report::{
     Command, Fact, Fault, Leader, NoteKind, Reproduction, RunDescription, RunResults, RunScope, UntestedList,
 };
 
 use super::StoredRun;
-use crate::run_folder::folder::{rfc3339, shell_word, short_path};
+use crate::run_folder::folder::{rfc3339, short_path};
 use crate::run_folder::record::{FaultRecord, LeaderOverlap, LeaderRecord};
 
 impl StoredRun {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base::Time;
 use check::custom::NamedOperation;
+use fault::FaultImpact;
 use history::{ErrorKind, Operation, Outcome};
 use report::{
     EvidenceKind, Finding, FindingKind, RowKind, RunResults, Timeline, TimelineEvent, TimelineEventKind, TimelineRow,
@@ -27,8 +28,6 @@ const MAX_TEXT_BYTES: usize = 320;
 /// The timeline of `results.json` has this many log lines, within this many seconds of the first problem.
 const MAX_STORED_LINES: usize = 200;
 const MARGIN: f64 = 0.5;
-/// The faults after which a node is started again.
-pub(super) const RESTARTING: [&str; 2] = ["kill", "power-cut"];
 
 /// The operations of a problem's counterexample, by their indices in the history.
 pub(super) type Witness = Vec<u32>;
@@ -230,7 +229,7 @@ impl StoredRun {
                 .collect::<Vec<_>>()
                 .join("; ");
             rows.push(on(&fault.nodes.join(" "), TimelineRow::new(RowKind::Fault, span, "faults", text)));
-            for node in fault.nodes.iter().filter(|_| fault.proven && RESTARTING.contains(&&*fault.kind)) {
+            for node in fault.nodes.iter().filter(|_| fault.proven && fault.impact() == FaultImpact::Crash) {
                 rows.push(on(
                     node,
                     TimelineRow::new(RowKind::Restart, (span.1, span.1), node, "is started again".into()),

@@ -13,9 +13,6 @@ use workload::Profile;
 
 use super::{Evidence, EvidenceSource};
 
-/// The prefix of the note that says that `client.processes` limited the load.
-pub const TOO_FEW_CLIENTS: &str = "`client.processes` limited the load";
-
 /// An operation that waited longer than this, beyond the generator's own lateness, waited for a
 /// free client.
 const MIN_WAIT: Duration = Duration::from_millis(5);
@@ -25,7 +22,7 @@ const MIN_SHARE: f64 = 0.01;
 const MIN_WAITING: u64 = 5;
 
 pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
-    evidence.notes.extend(NoteKind::Figure.notes(too_few_clients(run)));
+    evidence.notes.extend(NoteKind::TooFewClients.notes(too_few_clients(run)));
     evidence.notes.extend(NoteKind::Figure.notes(measured_inserts(run)));
     let allows_errors = run.plan.checks.objectives.iter().any(Objective::limits_errors);
     if run.faults.is_empty() && run.plan.schedule.admin.is_empty() && !allows_errors {
@@ -57,8 +54,8 @@ fn too_few_clients(run: &EvidenceSource<'_>) -> Option<String> {
         let clients = if run.plan.load.generator.steps().is_empty() { "clients" } else { "users" };
         let never = if dropped > 0 { format!(" and {} were never sent", show_count(dropped)) } else { String::new() };
         format!(
-            "{TOO_FEW_CLIENTS}: all {} {clients} were busy, so {} of {} requests started late{never}; raise it, unless the \
-             system itself was saturated",
+            "`client.processes` limited the load: all {} {clients} were busy, so {} of {} requests started late{never}; \
+             raise it, unless the system itself was saturated",
             run.plan.load.client.processes,
             show_count(waited - dropped),
             show_count(due),

@@ -6,10 +6,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use base::Time;
+use history::event::Event;
 use history::{ErrorKind, Function, History, Operation, Outcome, Phase};
 
 use crate::registry::Registry;
-use crate::run_folder::error_response::ErrorResponse;
+use crate::run_folder::error_response::{ErrorResponse, stored};
 use crate::run_folder::folder::Folder;
 use crate::run_folder::record::RunRecord;
 
@@ -42,10 +43,10 @@ pub fn jtl(registry: &Registry, path: &Path, history: &History, out: &mut dyn Wr
         };
         let success = is_success(&operation);
         let reason = reasons.get(&(history.process_name(operation.process).into_owned(), operation.sent.0));
-        let status = reason.and_then(|it| it.status).map(|status| status.to_string());
+        let code = reason.and_then(|it| it.code.as_deref());
         let reason = reason.map_or("", |it| &it.message);
         let message = if success { "OK" } else { operation.completion.error.name() };
-        let code = status.as_deref().or_else(|| response_code(reason)).unwrap_or(message);
+        let code = code.unwrap_or(message);
         let thread = format!("user {}", history.process_name(operation.process));
         let active = users.at(operation.due);
         let [label, code, thread, reason] = [&*label, code, &thread, reason].map(cell);
@@ -55,23 +56,21 @@ pub fn jtl(registry: &Registry, path: &Path, history: &History, out: &mut dyn Wr
     Ok(())
 }
 
-/// The codes that a history has only in a message: the status of a poll that gave up, PostgreSQL's
-/// SQLSTATE, or the prefix of an error of Redis, like `WRONGTYPE`.
-fn response_code(reason: &str) -> Option<&str> {
-    fn first_word(text: &str) -> Option<&str> {
-        text.split(|c: char| !c.is_ascii_alphanumeric()).next().filter(|word| !word.is_empty())
-    }
-    let status = reason.split_once("tries: the status is ").map(|(_, rest)| rest);
-    let sqlstate = || reason.rsplit_once("(SQLSTATE ").map(|(_, rest)| rest);
-    let is_prefix = |word: &&str| word.len() > 2 && word.chars().all(|c| c.is_ascii_uppercase());
-    let prefix = || reason.split(' ').next().filter(is_prefix);
-    status.or_else(sqlstate).or_else(prefix).and_then(first_word)
-}
-
 struct FailureReason {
     message: String,
-    /// Of HTTP or gRPC.
-    status: Option<u16>,
+    /// The status of HTTP or gRPC, or the code of another protocol.
+    code: Option<String>,
+}
+
+fn response_code(completion: &Event<'_>, message: &str) -> Option<String> {
+    let status = || ErrorResponse::from_event(completion).map(|response| response.status.to_string());
+    let in_message = || stored::code(message).or_else(|| redis_code(message)).map(String::from);
+    completion.error_code().map(String::from).or_else(status).or_else(in_message)
+}
+
+/// Redis begins an error with a word in capitals, like `WRONGTYPE`.
+fn redis_code(message: &str) -> Option<&str> {
+    message.split(' ').next().filter(|word| word.len() > 2 && word.chars().all(|c| c.is_ascii_uppercase()))
 }
 
 /// Why operations failed, by their process and the time at which they were sent.
@@ -80,8 +79,8 @@ fn reasons(run: &Path) -> Option<BTreeMap<(String, u64), FailureReason>> {
     let operations = events.operations().ok()?;
     let reasons = operations.iter().filter_map(|pair| {
         let message = pair.error().word().or_else(|| pair.value().get("wrong")?.word())?.to_string();
-        let status = pair.complete.and_then(|event| ErrorResponse::from_event(&event)).map(|it| it.status);
-        Some(((events.process_name(pair.process).into_owned(), pair.invoke.time()?), FailureReason { message, status }))
+        let code = pair.complete.and_then(|event| response_code(&event, &message));
+        Some(((events.process_name(pair.process).into_owned(), pair.invoke.time()?), FailureReason { message, code }))
     });
     Some(reasons.collect())
 }
@@ -120,23 +119,13 @@ fn cell(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::response_code;
-    use crate::run_folder::error_response::stored;
+    use super::redis_code;
 
     #[test]
-    fn the_response_code_is_that_of_the_protocol() {
-        for (reason, code) in [
-            ("`client.put` was answered with status 5 (NOT_FOUND), which is not in its `ok`", Some("5")),
-            ("`buy: pay` was answered with status 14: `no (SQLSTATE 40001)`", Some("14")),
-            ("the WebSocket handshake was answered with status 403, not 101", Some("403")),
-            ("`until` did not hold in 3 tries: the status is 202", Some("202")),
-            ("deadlock detected (SQLSTATE 40P01)", Some("40P01")),
-            ("WRONGTYPE Operation against a key holding the wrong kind of value", Some("WRONGTYPE")),
-            ("I/O error", None),
-            ("", None),
-        ] {
-            let status = stored::from_message(reason).map(|response| response.status.to_string());
-            assert_eq!(status.as_deref().or_else(|| response_code(reason)), code, "{reason}");
-        }
+    fn the_code_of_a_redis_error_is_its_first_word() {
+        assert_eq!(
+            ["WRONGTYPE Operation against a key", "I/O error", ""].map(redis_code),
+            [Some("WRONGTYPE"), None, None]
+        );
     }
 }

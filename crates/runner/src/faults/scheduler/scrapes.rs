@@ -175,7 +175,7 @@ fn record(node: NodeId, at: Time, outcome: ScrapeOutcome) -> ScrapeRecord {
 
 /// Whether a fault in force acts on the clients' traffic, or could hold the thread that answers.
 fn can_hit_scrape(spec: &FaultSpec) -> bool {
-    spec.flows().is_some_and(FlowFault::includes_clients) || spec.kind_name() == "hold"
+    spec.flows().is_some_and(FlowFault::includes_clients) || spec.kind.impact == fault::FaultImpact::HeldThreads
 }
 
 /// The nodes at which a scrape could meet or trigger a fault whose target is not resolved yet.

@@ -92,7 +92,10 @@ impl Registry {
                 portable.replaced.get(setting).into_iter().for_each(|replaced| text.clone_from(replaced));
             });
             read_environment(document, &self.sections_with_secrets(), &|name| portable.variables.get(name).cloned());
-            portable.attached.iter().for_each(|(setting, text)| document.attach(setting, Ok(text.clone())));
+            portable
+                .attached
+                .iter()
+                .for_each(|(setting, text)| document.attach(setting, Ok::<_, String>(text.clone())));
             Ok(Vec::new())
         };
         let source = PlanSource { name: "plan.toml", text: &portable.text, ..PlanSource::default() };

@@ -26,7 +26,7 @@ pub(super) fn explain(registry: &Registry, document: &Document, errors: Diagnost
 
 /// A closed loop has no `rate`. That `[objectives]` has one is no help.
 fn other_kinds_help(registry: &Registry, document: &Document, error: &Diagnostic) -> Option<String> {
-    if !error.help.starts_with("it belongs to") {
+    if !error.unknown_key.as_ref()?.is_known_elsewhere {
         return None;
     }
     SELECTORS.iter().find_map(|&(path, selector)| {
@@ -68,7 +68,7 @@ fn unknown_key_error<'e>(errors: &'e Diagnostics, path: &str, key: &str) -> Opti
 }
 
 fn is_about_unknown_key(error: &Diagnostic, path: &str, key: &str) -> bool {
-    ["setting", "section"].iter().any(|what| error.message == format!("unknown {what} `{key}` in `[{path}]`"))
+    error.unknown_key.as_ref().is_some_and(|unknown| unknown.section == path && unknown.key == key)
 }
 
 /// The kinds that take all of these keys.

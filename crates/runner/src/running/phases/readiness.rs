@@ -7,7 +7,7 @@ use sut::RunError;
 
 use crate::backend::interface::Stages;
 use crate::run_folder::end_record::UnreadyNode;
-use crate::run_folder::error_response;
+use crate::run_folder::error_response::ErrorResponse;
 use crate::run_folder::node_text::error_excerpt;
 
 /// The pause between two rounds. It doubles, because each probe may start a program.
@@ -59,7 +59,7 @@ fn probe(
         if let Err(failure) = stages.probe_readiness(node, limit)? {
             log::debug!("{node} is not ready");
             let error = error_excerpt(&failure.reason);
-            let response = error_response::stored::from_message(&error);
+            let response = failure.status.map(|status| ErrorResponse { status, body: String::new() });
             unready.push(UnreadyNode { node: node.0, error, response });
         }
     }

@@ -2,8 +2,9 @@
 
 use std::sync::LazyLock;
 
+use base::names::{is_id, words};
+use import::openapi::has_word;
 use import::openapi::paths::singular;
-use import::openapi::{has_word, is_id, words};
 use regex::Regex;
 use serde_json::Value;
 
@@ -62,7 +63,7 @@ impl ValueReader<'_> {
         let is_named = |object: &OwnObject| {
             let mut words = words(name);
             let is_reference = words.pop_if(|_| is_id(name)).is_some();
-            let words = if words.is_empty() { import::openapi::words(outer) } else { words };
+            let words = if words.is_empty() { base::names::words(outer) } else { words };
             // `comments: 3` counts them.
             let noun = words.last().map(|last| if is_reference || is_in_list { singular(last) } else { last.clone() });
             noun.is_some_and(|noun| noun == object.noun) || object.sent_as.iter().any(|field| field == name)

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base::names::mentions_csrf;
 use import::openapi::{ApiDescription, has_word};
 
 use super::probes::LoginProbes;
@@ -166,7 +167,7 @@ impl<'a> PasswordSearch<'a> {
         let mut likely = self.token_methods(&method, tokens::named_sources(response));
         // Any page may set a cookie.
         let is_credible = !likely.is_empty() || !self.is_guessing;
-        if method.log_in.is_some() && response.cookies().any(|(name, _)| !csrf::is_mentioned(name)) {
+        if method.log_in.is_some() && response.cookies().any(|(name, _)| !mentions_csrf(name)) {
             likely.push(method.clone());
         }
         let unlikely = self.token_methods(&method, tokens::other_sources(response));

@@ -1,6 +1,7 @@
 //! What a response says about a login, and about its user.
 
-use import::openapi::{has_word, words};
+use base::names::words;
+use import::openapi::has_word;
 use serde_json::Value;
 
 use super::{csrf, field_word};

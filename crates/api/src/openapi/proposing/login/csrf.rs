@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use base::names::mentions_csrf;
 use percent_encoding::percent_decode_str;
 use regex::Regex;
 
@@ -14,14 +15,9 @@ const USUAL_HEADERS: [&str; 4] = ["X-CSRFToken", "X-CSRF-Token", "X-XSRF-TOKEN",
 /// These cookies go into one header only. Laravel would take another one for the decrypted token.
 const COOKIE_HEADERS: [(&str, &str); 2] = [("csrftoken", "X-CSRFToken"), ("XSRF-TOKEN", "X-XSRF-TOKEN")];
 
-pub(crate) fn is_mentioned(text: &str) -> bool {
-    let text = text.to_ascii_lowercase();
-    ["csrf", "xsrf", "antiforgery"].iter().any(|word| text.contains(word))
-}
-
 /// Whether a request was refused for the lack of a valid token.
 pub(crate) fn is_refusal(response: &ApiResponse) -> bool {
-    response.status == 419 || (matches!(response.status, 400 | 401 | 403 | 422) && is_mentioned(&response.text))
+    response.status == 419 || (matches!(response.status, 400 | 401 | 403 | 422) && mentions_csrf(&response.text))
 }
 
 /// Whether the response from `path` has a token anywhere.
@@ -80,7 +76,7 @@ pub(crate) fn header_lines(cookies: &[(&str, &str)], fetched: Option<&str>, decl
     }
     others.sort_by_key(|(name, _)| !name.to_lowercase().ends_with("token"));
     if let Some((name, value)) = others.first() {
-        let namesake = format!("X-{}", import::openapi::words(name).join("-").trim_start_matches("x-"));
+        let namesake = format!("X-{}", base::names::words(name).join("-").trim_start_matches("x-"));
         add(&USUAL_HEADERS, &decoded(value));
         add(&[&namesake], &decoded(value));
     }
@@ -89,5 +85,5 @@ pub(crate) fn header_lines(cookies: &[(&str, &str)], fetched: Option<&str>, decl
 
 /// The token for a refresh does not fit other requests.
 fn is_token((name, value): (&str, &str)) -> bool {
-    is_mentioned(name) && !name.contains("refresh") && !value.is_empty()
+    mentions_csrf(name) && !name.contains("refresh") && !value.is_empty()
 }

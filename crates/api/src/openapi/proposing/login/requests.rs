@@ -1,7 +1,8 @@
 //! Proposes the requests that take credentials, the likeliest first.
 
+use base::names::words;
 use import::openapi::paths::{parameters, shape};
-use import::openapi::{ApiDescription, Endpoint, InputField, TokenFlow, has_word, words};
+use import::openapi::{ApiDescription, Endpoint, InputField, TokenFlow, has_word};
 use serde_json::{Map, Value};
 
 use super::{distinct, last_word, prefixes};

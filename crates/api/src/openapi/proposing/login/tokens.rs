@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use base::names::mentions_csrf;
 use import::openapi::{ApiDescription, has_word};
 use plan::secret::is_secret_name;
 
-use super::{csrf, distinct, field_word};
+use super::{distinct, field_word};
 use crate::engine::file::LoginMethod;
 use crate::engine::file::template::{field_at, plain_text, scalar_fields, url_escaped};
 use crate::engine::judging::answers::ApiResponse;
@@ -43,7 +44,7 @@ pub(crate) fn named_sources(response: &ApiResponse) -> Vec<String> {
     let mut sources = Vec::from_iter(usual.cloned());
     let is_token = |name: &String| {
         let is_named_so = has_word(name, &["token", "authorization", "jwt"]);
-        is_named_so && !has_word(name, &["refresh", "type", "expires", "debug"]) && !csrf::is_mentioned(name)
+        is_named_so && !has_word(name, &["refresh", "type", "expires", "debug"]) && !mentions_csrf(name)
     };
     sources.extend(header_sources(response).chain(fields).filter(is_token));
     sources.extend(response.json.is_string().then(|| ".".into()));
@@ -58,7 +59,7 @@ pub(crate) fn other_sources(response: &ApiResponse) -> Vec<String> {
     let named = named_sources(response);
     let headers = header_sources(response).filter(|it| is_secret_name(it) || has_word(it, &["x", "key"]));
     let mut sources = Vec::from_iter(text_fields(response).into_iter().chain([".".into()]).chain(headers));
-    sources.retain(|it| !named.contains(it) && !csrf::is_mentioned(it) && token_at(response, it).is_some_and(is_token));
+    sources.retain(|it| !named.contains(it) && !mentions_csrf(it) && token_at(response, it).is_some_and(is_token));
     sources.sort_by_key(|source| !is_secret_name(source));
     sources.truncate(MAX_GUESSES);
     sources
@@ -78,7 +79,7 @@ pub(crate) fn methods(
     };
     let mut keys = declared_keys(description, true);
     keys.extend(base.token.strip_prefix(LoginMethod::IN_HEADER).map(|name| ("header", name)));
-    keys.retain(|(_, name)| !csrf::is_mentioned(name));
+    keys.retain(|(_, name)| !mentions_csrf(name));
     let has_one_own_key = keys.len() == 1 && !keys.iter().any(|(_, name)| name.eq_ignore_ascii_case("authorization"));
     let mut methods = Vec::from_iter(keys.iter().copied().map(with_key));
     let position = usize::from(has_one_own_key);
@@ -94,9 +95,7 @@ pub(crate) fn methods(
 /// The headers for a CSRF token that the file declares.
 pub(crate) fn csrf_headers(description: &ApiDescription) -> Vec<String> {
     let keys = declared_keys(description, false).into_iter();
-    keys.filter(|(place, name)| *place == "header" && csrf::is_mentioned(name))
-        .map(|(_, name)| url_escaped(name))
-        .collect()
+    keys.filter(|(place, name)| *place == "header" && mentions_csrf(name)).map(|(_, name)| url_escaped(name)).collect()
 }
 
 /// The places and names of the security schemes, and of the parameters that look like credentials.
@@ -123,7 +122,7 @@ fn requested_headers(refusal: &ApiResponse) -> Vec<String> {
 }
 
 fn may_be_key(name: &str) -> bool {
-    is_secret_name(name) || csrf::is_mentioned(name) || (has_word(name, &["key"]) && !has_word(name, &["idempotency"]))
+    is_secret_name(name) || mentions_csrf(name) || (has_word(name, &["key"]) && !has_word(name, &["idempotency"]))
 }
 
 fn text_fields(response: &ApiResponse) -> Vec<String> {

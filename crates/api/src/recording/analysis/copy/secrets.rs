@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use base::names::mentions_csrf;
 use import::html::hidden_fields;
 use import::values::{is_date, is_uuid, may_be_token, percent_decoded};
 use plan::secret::{is_distinctive, is_secret_name};
@@ -13,7 +14,6 @@ use serde_json::Value;
 use super::stand_ins::{is_random_word, is_word_character, words};
 use crate::engine::file::recording::{RecordingFile, StepRole};
 use crate::engine::judging::answers::ApiResponse;
-use crate::recording::analysis::browsers::is_csrf_name;
 use crate::recording::analysis::second_user::account_fields;
 use crate::recording::analysis::source::{RecordedStep, Recording, password_inputs};
 
@@ -111,7 +111,7 @@ impl SecretClassifier<'_> {
             }
             SecretKind::Token => {
                 // An export may lack cookies or bodies. A replay then uses the live cookie or hidden field.
-                let is_from_cookie = is_csrf_name(&secret.first_field) && !is_received;
+                let is_from_cookie = mentions_csrf(&secret.first_field) && !is_received;
                 let fields = self.recording.steps[sender].request.body_fields();
                 let is_in_form = fields.iter().any(|(_, value)| *value == secret.value);
                 let is_from_page = is_in_form && sources.any(|source| source.lacks_content);
@@ -166,7 +166,7 @@ fn sent(step: &RecordedStep, password_inputs: &BTreeSet<String>) -> Vec<Occurren
     let basic = step.request.basic_credentials();
     for secret in step.request.secrets(password_inputs) {
         let is_switch = secret.value.len() < 2 || SWITCH_VALUES.contains(&secret.value.as_str());
-        if secret.is_password && !is_switch && !import::openapi::is_id(&secret.field) {
+        if secret.is_password && !is_switch && !base::names::is_id(&secret.field) {
             add(&secret.field, &secret.value, SecretKind::Password);
         } else if secret.field.eq_ignore_ascii_case("authorization") {
             let token = secret.value.split(' ').next_back().filter(|token| basic.is_none() && is_distinctive(token));

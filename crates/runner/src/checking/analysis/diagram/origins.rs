@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use base::Time;
 use calls::{CallKind, CallProtocol};
+use fault::FaultImpact;
 
 use super::requests::ClientRequest;
 use super::{CLIENTS, RecordedTraffic};
-use crate::checking::analysis::timeline::RESTARTING;
 use crate::run_folder::calls::CallRecord;
 use crate::run_folder::record::FaultRecord;
 
@@ -123,7 +123,7 @@ fn is_during(
 
 fn end_of(call: &CallRecord, faults: &[FaultRecord]) -> Time {
     call.replied.unwrap_or_else(|| {
-        let crashes = faults.iter().filter(|it| RESTARTING.contains(&&*it.kind) && it.nodes.contains(&call.to));
+        let crashes = faults.iter().filter(|it| it.impact() == FaultImpact::Crash && it.nodes.contains(&call.to));
         let later = crashes.filter(|fault| call.sent <= Time(fault.end_ns)).map(|fault| Time(fault.start_ns));
         later.fold(call.sent + MAX_UNANSWERED, Time::min)
     })

@@ -13,7 +13,9 @@ const MAX_WRITES_BETWEEN: usize = 2;
 
 /// Whether a fault has kept a service's call from arriving when it was sent.
 pub(super) fn is_delayed(call: &CallRecord) -> bool {
-    call.from != CLIENTS && call.reply.is_some() && call.fault.as_ref().is_some_and(|fault| fault.kind == "delay")
+    call.from != CLIENTS
+        && call.reply.is_some()
+        && call.fault.as_ref().is_some_and(|fault| fault.impact() == fault::FaultImpact::Delay)
 }
 
 /// Some of the `candidates`, which are indices of calls. Empty unless exactly one write was delayed.

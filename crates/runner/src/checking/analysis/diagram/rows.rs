@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use base::Time;
 use base::units::show_duration;
 use calls::{CallKind, CallProtocol};
+use fault::FaultImpact;
 use report::{SequenceDiagram, SequenceRow, SequenceRowKind};
 
 use super::selection::DrawnCall;
 use super::{CLIENTS, RecordedTraffic, ServiceNames, last_seen, race};
-use crate::checking::analysis::timeline::RESTARTING;
 use crate::run_folder::calls::CallRecord;
 use crate::run_folder::record::FaultRecord;
 
@@ -124,13 +124,13 @@ fn mark_fault(
     let record = traffic.faults.iter().find(|record| record.id == fault.id);
     let title =
         record.map_or(format!("#{} {}", fault.id, fault.kind), |record| fault_title(&traffic.service_names, record));
-    let kills_caller = RESTARTING.contains(&&*fault.kind) && record.is_some_and(|it| it.nodes.contains(&call.from));
-    match (&*fault.kind, reply) {
-        (kind, Some(reply)) if kills_caller || matches!(kind, "lost-reply" | "reset") => {
+    let kills_caller = fault.impact() == FaultImpact::Crash && record.is_some_and(|it| it.nodes.contains(&call.from));
+    match (fault.impact(), reply) {
+        (impact, Some(reply)) if kills_caller || matches!(impact, FaultImpact::LostReply | FaultImpact::Reset) => {
             reply.fault = format!("the reply is lost: #{} {}", fault.id, fault.kind);
             reply.is_lost = true;
         }
-        ("http-error", Some(reply)) => {
+        (FaultImpact::ErrorResponse, Some(reply)) => {
             let facts = record.map(|record| traffic.fault_facts.get(record)).unwrap_or_default();
             reply.fault = match facts.http_status.filter(|_| facts.replaces_responses) {
                 Some(status) => format!("the reply is replaced: #{} {} {status}", fault.id, fault.kind),
@@ -138,8 +138,8 @@ fn mark_fault(
             };
         }
         // The crash has a row of its own, at its time.
-        (kind, None) if call.from == CLIENTS && RESTARTING.contains(&kind) => {}
-        ("delay", _) | (_, None) => sent.fault = title,
+        (FaultImpact::Crash, None) if call.from == CLIENTS => {}
+        (FaultImpact::Delay, _) | (_, None) => sent.fault = title,
         (_, Some(reply)) => reply.fault = title,
     }
 }
@@ -155,7 +155,7 @@ fn fault_rows(traffic: &RecordedTraffic<'_>, calls: &[DrawnCall<'_>]) -> Vec<Seq
         faults.extend(begun.max_by_key(|fault| fault.end_ns));
     }
     let on_arrows = BTreeSet::from_iter(calls.iter().filter_map(|drawn| Some(drawn.call.fault.as_ref()?.id)));
-    faults.retain(|fault| !on_arrows.contains(&fault.id) || RESTARTING.contains(&&*fault.kind));
+    faults.retain(|fault| !on_arrows.contains(&fault.id) || fault.impact() == FaultImpact::Crash);
     faults.sort_by_key(|fault| (!calls.iter().any(|drawn| super::overlaps(fault, drawn.call)), fault.start_ns));
     let row = |kind, at: u64, text| SequenceRow::new(kind, Time(at).seconds(), text);
     let mut rows = Vec::new();

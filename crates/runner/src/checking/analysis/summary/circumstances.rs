@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use base::Time;
 use base::units::show_duration;
+use fault::FaultImpact;
 use report::FindingKind;
 
 use super::requests::NamedRequest;
 use super::wording::{quoted, sentence, shortened};
 use super::{FailureFacts, fault_phrases};
-use crate::checking::analysis::timeline::RESTARTING;
 use crate::run_folder::record::{FaultRecord, LeaderOverlap};
 
 const MAX_FAULTS: usize = 2;
@@ -20,9 +20,6 @@ const MAX_ERROR_CHARACTERS: usize = 200;
 const MAX_SENTENCES_BESIDE_TABLE: usize = 2;
 /// Of a fault that ended earlier than this before the failure, the sentence says how much earlier.
 const AFTERMATH: Duration = Duration::from_secs(1);
-/// The faults that destroy what a node has in memory or on disk.
-const DESTRUCTIVE: [&str; 7] =
-    ["kill", "power-cut", "wipe", "kill-process", "flip-bit", "truncate-file", "rolling-restart"];
 
 /// What is found by comparing replicas, and has no time.
 const FOUND_BY_COMPARISON: [FindingKind; 4] =
@@ -68,7 +65,7 @@ fn moment(facts: &FailureFacts<'_>, fault: &FaultRecord) -> Time {
 }
 
 fn is_destructive(fault: &FaultRecord) -> bool {
-    DESTRUCTIVE.contains(&fault.kind.as_str())
+    fault.impact().destroys_state()
 }
 
 /// The criteria, the weightiest first.
@@ -121,8 +118,7 @@ pub(super) fn describe(facts: &FailureFacts<'_>, faults: &[&FaultRecord]) -> Str
         _ => sentences.push(format!("the run had {others} other faults")),
     }
     let is_over = |fault: &&FaultRecord| facts.span.is_some_and(|(from, _)| Time(fault.end_ns) < from);
-    // Held threads only make a race likelier.
-    if faults.iter().all(|fault| is_over(fault) || fault.kind == "hold") {
+    if faults.iter().all(|fault| is_over(fault) || fault.impact() == FaultImpact::HeldThreads) {
         sentences.extend(overlap(facts));
     }
     let admin = facts.admin.iter().rfind(|it| facts.span.is_none_or(|(_, to)| Time(it.sent_ns) <= to));
@@ -148,7 +144,7 @@ fn leader_overlap<'r>(facts: &FailureFacts<'r>) -> Option<&'r LeaderOverlap> {
 
 fn is_down_at_first_request(facts: &FailureFacts<'_>, fault: &FaultRecord) -> bool {
     let is_in_force = |request: &NamedRequest| fault.start_ns < request.sent.0 && request.done.0 < fault.end_ns;
-    RESTARTING.contains(&fault.kind.as_str()) && facts.requests.first().is_some_and(is_in_force)
+    fault.impact() == FaultImpact::Crash && facts.requests.first().is_some_and(is_in_force)
 }
 
 /// When a fault happened, seen from the failure.
@@ -214,10 +210,7 @@ fn timing(facts: &FailureFacts<'_>, fault: &FaultRecord) -> FaultTiming {
 fn has_ended_after(facts: &FailureFacts<'_>, fault: &FaultRecord) -> bool {
     let has_hit_node = fault.nodes.iter().any(|node| facts.finding.field("node") == Some(node.as_str()));
     let was_in_time = facts.requests.first().is_some_and(|request| Time(fault.start_ns) <= request.done);
-    facts.finding.kind == FindingKind::NodeExit
-        && RESTARTING.contains(&fault.kind.as_str())
-        && has_hit_node
-        && was_in_time
+    facts.finding.kind == FindingKind::NodeExit && fault.impact() == FaultImpact::Crash && has_hit_node && was_in_time
 }
 
 /// Names two requests of a counterexample that ran at once.

@@ -2,6 +2,7 @@
 
 use base::Time;
 use base::units::show_duration;
+use fault::FaultImpact;
 
 use super::wording::{listed, quoted};
 use super::{FailureFacts, LabelledCall};
@@ -32,8 +33,8 @@ fn at_call(facts: &FailureFacts<'_>, fault: &FaultRecord, LabelledCall { call, l
     let caller = facts.party(&call.from);
     let server = facts.party(&call.to);
     let label = quoted(label);
-    let mut phrase = match (fault.kind.as_str(), &call.reply) {
-        ("http-error", reply) => {
+    let mut phrase = match (fault.impact(), &call.reply) {
+        (FaultImpact::ErrorResponse, reply) => {
             let FaultFacts { http_status, replaces_responses, .. } = facts.fault_facts.get(fault);
             let status = http_status.map_or("error".into(), |status| status.to_string());
             if reply.is_some() && replaces_responses {
@@ -42,14 +43,19 @@ fn at_call(facts: &FailureFacts<'_>, fault: &FaultRecord, LabelledCall { call, l
                 format!("{caller} got an injected {status} from {server} for {label}")
             }
         }
-        ("lost-reply" | "reset", Some(_)) => format!("{server} handled {label}, but its reply to {caller} was lost"),
-        ("delay", _) => format!("{label} from {caller} to {server} was delayed"),
-        ("reset", None) => format!("the connection from {caller} to {server} was reset at {label}"),
+        (FaultImpact::LostReply | FaultImpact::Reset, Some(_)) => {
+            format!("{server} handled {label}, but its reply to {caller} was lost")
+        }
+        (FaultImpact::Delay, _) => format!("{label} from {caller} to {server} was delayed"),
+        (FaultImpact::Reset, None) => format!("the connection from {caller} to {server} was reset at {label}"),
         _ => format!("{} during the call {label} from {caller} to {server}", in_general(facts, fault)),
     };
     let is_same = |it: &&LabelledCall<'_>| it.call.from == call.from && quoted(&it.label) == label;
     let has_values = !call.values.is_empty();
-    if has_values && fault.kind != "delay" && facts.calls.iter().filter(is_same).any(|it| it.call.sent > call.sent) {
+    if has_values
+        && fault.impact() != FaultImpact::Delay
+        && facts.calls.iter().filter(is_same).any(|it| it.call.sent > call.sent)
+    {
         phrase += &format!("; {caller} then sent it again");
     }
     phrase

@@ -62,7 +62,7 @@ impl RequestAnswer {
             _ if error == ErrorKind::Precondition.name() => "refused".into(),
             (_, Some((status, ""))) => format!("status {status}"),
             (_, Some((status, body))) => format!("status {status}: {body}"),
-            (_, None) => error_response::stored::without_request(message),
+            (_, None) => error_response::stored::without_request(message).unwrap_or(message.into()),
         };
         RequestAnswer::Error(shortened(&message.replace('`', ""), MAX_ERROR_CHARACTERS))
     }

@@ -9,12 +9,13 @@ use std::time::Duration;
 
 /// Shows events as they come.
 pub trait View {
+    /// Shows the next event.
     fn show(&mut self, event: &Event);
 }
 
 /// The view that fits standard output.
 pub fn for_stdout() -> Box<dyn View> {
-    if Term::stdout().is_term() { Box::new(LiveView::new()) } else { Box::new(PlainView::new()) }
+    if Term::stdout().is_term() { Box::new(LiveView::default()) } else { Box::new(PlainView::default()) }
 }
 
 /// The results of a run, as text for standard output.
@@ -37,24 +38,9 @@ pub struct LiveView {
 }
 
 impl LiveView {
-    /// A view on standard output.
-    pub fn new() -> LiveView {
-        LiveView {
-            term: Term::buffered_stdout(),
-            title: String::new(),
-            seconds: 0.0,
-            tick: Tick::default(),
-            recent: RecentTicks::default(),
-            phase: "deploy".into(),
-            active_faults: Vec::new(),
-            drawn_lines: 0,
-            is_load_only: false,
-        }
-    }
-
     /// A view of a load that deploys nothing, and has no checks and faults.
     pub fn for_load(title: &str, seconds: f64) -> LiveView {
-        let mut view = LiveView::new();
+        let mut view = LiveView::default();
         view.title = title.into();
         view.seconds = seconds;
         view.phase = "warm-up".into();
@@ -106,6 +92,22 @@ impl LiveView {
     }
 }
 
+impl Default for LiveView {
+    fn default() -> LiveView {
+        LiveView {
+            term: Term::buffered_stdout(),
+            title: String::new(),
+            seconds: 0.0,
+            tick: Tick::default(),
+            recent: RecentTicks::default(),
+            phase: "deploy".into(),
+            active_faults: Vec::new(),
+            drawn_lines: 0,
+            is_load_only: false,
+        }
+    }
+}
+
 impl View for LiveView {
     fn show(&mut self, event: &Event) {
         match event {
@@ -143,9 +145,8 @@ pub struct PlainView {
 /// Seconds between two status lines.
 const PLAIN_PERIOD: f64 = 5.0;
 
-impl PlainView {
-    /// A view on standard output.
-    pub fn new() -> PlainView {
+impl Default for PlainView {
+    fn default() -> PlainView {
         PlainView { next_tick: 0.0, recent: RecentTicks::default() }
     }
 }
@@ -194,7 +195,7 @@ impl RecentTicks {
 
 fn print_line(event: &Event) {
     if let Some(line) = line(event) {
-        println!("{line}");
+        crate::output::to_stdout(&(line + "\n"));
     }
 }
 

@@ -3,11 +3,10 @@
 use std::collections::VecDeque;
 
 use base::{Rng, Seed};
+use check::custom::*;
 use history::import::{self, Format};
 use history::verdicts::Verdict;
 use serde_json::{Value, json};
-
-use super::*;
 
 /// Each possible answer, which is `None` for a refusal, with the state after it.
 fn transitions(state: u64, name: &str) -> Vec<(Option<u64>, u64)> {
@@ -57,7 +56,7 @@ fn has_order(state: u64, calls: &[Call]) -> bool {
     })
 }
 
-fn report(calls: &[Call]) -> crate::report::Report {
+fn report(calls: &[Call]) -> check::report::Report {
     let mut events = Vec::new();
     for (process, Call { name, answer, start, end }) in calls.iter().enumerate() {
         events.push((*start, format!("{{:type :invoke :process {process} :f :{name} :value nil}}\n")));

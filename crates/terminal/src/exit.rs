@@ -8,6 +8,8 @@ use std::process::ExitCode;
 use runner::Stop;
 use sut::RunError;
 
+use crate::output::to_stderr;
+
 macro_rules! exits {
     ($($name:ident = $code:literal, $about:literal;)+) => {
         /// How the program ends. Verdicts take 0, 1 and 2; the rest are those of sysexits.
@@ -65,15 +67,18 @@ pub struct CliError {
     text: String,
 }
 
+/// The exit code of a command, or why it has no verdict.
 pub type CliResult<T = Exit> = Result<T, CliError>;
 
 impl CliError {
+    /// The text for standard error.
     pub fn text(&self) -> &str {
         &self.text
     }
 
+    /// Prints it, and returns its exit code.
     pub fn print(self) -> Exit {
-        eprintln!("{}", printable_lines(&self.text));
+        to_stderr(&(printable_lines(&self.text) + "\n"));
         self.exit
     }
 }
@@ -125,6 +130,7 @@ pub fn unwritable(path: &Path, error: std::io::Error) -> CliError {
     Exit::Unavailable.error(base::io_error::at(path, error))
 }
 
+/// Writes a file without its secrets.
 pub fn write_file(path: &Path, text: impl AsRef<[u8]>) -> CliResult<()> {
     plan::secret::write_file(path, text).map_err(|error| unwritable(path, error))
 }
@@ -138,7 +144,7 @@ pub fn stop_on_signals() -> CliResult<Stop> {
 
 /// The nodes are stopped and the run is saved by then, so nothing is lost.
 fn leave_analysis() -> ! {
-    eprintln!("\ninterrupted before the report was written; `assize report` writes it from the run folder");
+    to_stderr("\ninterrupted before the report was written; `assize report` writes it from the run folder\n");
     std::process::exit(Exit::Interrupted as i32)
 }
 

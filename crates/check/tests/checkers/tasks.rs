@@ -1,11 +1,12 @@
 //! Compares the check with brute force, which tries every moment at which a task can have been done.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use base::{Rng, Seed};
+use base::{Rng, Seed, Time};
+use check::tasks::{Task, TaskStatus};
+use history::event::Events;
 use history::import::{self, Format};
-
-use super::*;
 
 /// When the final reads begin. All other operations have ended by then.
 const END: u64 = 40;

@@ -13,10 +13,12 @@ use crate::exit::{Exit, worse};
 /// The error of the first failed write.
 static FAILURE: OnceLock<String> = OnceLock::new();
 
+/// Writes to standard output.
 pub fn to_stdout(text: &str) {
     record(io::stdout().write_all(redact_output(text).as_bytes()));
 }
 
+/// Writes to standard error, and ignores a failure.
 pub fn to_stderr(text: &str) {
     let _ = io::stderr().write_all(redact_output(text).as_bytes());
 }
@@ -33,4 +35,10 @@ pub fn finish(exit: Exit) -> Exit {
     record(io::stdout().flush());
     let report = |why| Exit::Unavailable.error(format!("the output cannot be written: {why}")).print();
     FAILURE.get().map_or(exit, |why| worse(exit, report(why)))
+}
+
+/// Foreign text as one line for the terminal.
+pub fn printable(text: &str) -> String {
+    const MAX_CHARACTERS: usize = 400;
+    plan::secret::printable_excerpt(text, MAX_CHARACTERS)
 }
