@@ -104,3 +104,63 @@ pub(crate) fn unsupported_when_attached() -> Unsupported {
     let hint = "define the fault in `[faults.commands]`, or let the run start the system (`kind = \"command\"`)";
     Unsupported::new("built-in faults cannot be injected into a system that runs already", hint)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The plan of three nodes, with one fault that has these fields.
+    fn plan(fault: &str) -> runner::RunPlan {
+        static REGISTRY: runner::Registry = runner::Registry::new(
+            &[deployments::command::COMMAND],
+            &[drivers::http::DRIVER],
+            &[crate::LOOPBACK],
+            &[],
+            |_, _| Err("there are no other plans".into()),
+        );
+        let text = format!(
+            "system = {{ kind = 'command', nodes = 3, start = 'server {{addr}}' }}
+            workload = {{ kind = 'scenario', scenario = [{{ step = [{{ request = 'GET /' }}] }}] }}
+            load.rate = '10/s'
+            faults.at = [{{ at = '1s', lasts = '1s', target = 'n1', {fault} }}]"
+        );
+        let source = runner::PlanSource { name: "plan.toml", text: &text, set: &[], seed: Some(1) };
+        REGISTRY.read_plan(&source).unwrap_or_else(|errors| panic!("{errors}"))
+    }
+
+    /// A testbed knows cuts, losses and delays. A kind of another name that makes them needs them all the same.
+    #[test]
+    fn a_fault_needs_each_capability_that_its_actions_use() {
+        for (fault, lacks, is_bypassed, expected) in [
+            ("kind = 'kill'", "partition", true, "supported"),
+            ("kind = 'partition'", "loss", false, "supported"),
+            ("kind = 'partition'", "partition", false, "no partition"),
+            ("kind = 'partition'", "partition", true, "`relays = false`"),
+            ("kind = 'flaky'", "loss", false, "no loss"),
+            ("kind = 'flaky'", "loss", true, "`relays = false`"),
+            ("kind = 'delay'", "delay", false, "no delay"),
+            ("kind = 'duplicate'", "duplicate", true, "no duplicate"),
+            ("kind = 'delay', from = 'n2'", "", false, "all traffic has the same addresses"),
+            ("kind = 'clock'", "", false, "testbed=virtual"),
+            ("kind = 'full-disk'", "", false, "testbed=virtual"),
+        ] {
+            let capability = |name| {
+                if name == lacks { Capability::lacks(name, &format!("no {name}"), "") } else { Capability::has(name) }
+            };
+            let capabilities = ["kill", "partition", "loss", "delay", "duplicate"].map(capability);
+            let plan = plan(fault);
+            let obstacle = unsupported(&capabilities, is_bypassed, &plan.schedule.faults[0], &plan.system);
+            let outcome = obstacle.map_or("supported".into(), |obstacle| obstacle.to_string());
+            assert!(outcome.contains(expected), "{fault}: {outcome}");
+        }
+    }
+
+    #[test]
+    fn only_a_fault_of_the_network_needs_a_network_for_each_node() {
+        let needs = |kind| {
+            let plan = plan(&format!("kind = '{kind}'"));
+            needs_links(&plan.schedule.faults[0], &plan.system)
+        };
+        assert_eq!(["kill", "pause", "partition", "reorder", "reset"].map(needs), [false, false, true, true, true]);
+    }
+}

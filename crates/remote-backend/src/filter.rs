@@ -228,10 +228,18 @@ impl NodeFilter {
 
     /// Replaces all rules in the namespace in one transaction. `addresses` are by node.
     pub fn install(&mut self, addresses: &[Vec<IpAddr>]) -> Result<(), String> {
-        let mut ruleset = ruleset(&self.rules, addresses);
         if self.needs_helper() && self.helper.is_none() {
             return Err("the helper in its network has not started".into());
         }
+        let mut ruleset = self.rules_of_faults(addresses);
+        self.toxics.add_rules(&mut ruleset, self.helper.as_mut());
+        self.shell.as_mut().ok_or(NOT_ENTERED)?.nft(&ruleset.to_string())?;
+        self.is_stale = true;
+        Ok(())
+    }
+
+    fn rules_of_faults(&self, addresses: &[Vec<IpAddr>]) -> Ruleset {
+        let mut ruleset = ruleset(&self.rules, addresses);
         for (fault, (flow, peers)) in &self.flows {
             peers.iter().for_each(|peer| flows::add_rules(&mut ruleset, *fault, flow, *peer));
         }
@@ -242,10 +250,7 @@ impl NodeFilter {
             }
         }
         lookups::add_rules(&mut ruleset, &self.dns_faults, self.name_server);
-        self.toxics.add_rules(&mut ruleset, self.helper.as_mut());
-        self.shell.as_mut().ok_or(NOT_ENTERED)?.nft(&ruleset.to_string())?;
-        self.is_stale = true;
-        Ok(())
+        ruleset
     }
 
     /// The drop counters by sender and receiver, across all restarts. This filter is that of `node`.
@@ -331,3 +336,6 @@ fn ruleset(rules: &BTreeMap<NodeId, LinkRule>, addresses: &[Vec<IpAddr>]) -> Rul
     }
     ruleset
 }
+
+#[cfg(test)]
+mod tests;

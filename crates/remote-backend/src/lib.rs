@@ -14,3 +14,6 @@ mod filter;
 pub mod kubernetes;
 mod libraries;
 pub mod ssh;
+
+#[cfg(test)]
+mod testing;

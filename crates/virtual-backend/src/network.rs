@@ -34,3 +34,46 @@ pub(crate) fn place_in_regions(world: &mut World, regions: &Regions, nodes: usiz
         world.set_link_latency(clients, from.index(), regions.client_latency(from));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The plan of three nodes, with one fault that has these fields.
+    fn plan(fault: &str) -> runner::RunPlan {
+        static REGISTRY: runner::Registry = runner::Registry::new(
+            &[deployments::command::COMMAND],
+            &[drivers::http::DRIVER],
+            &[crate::BACKEND],
+            &[],
+            |_, _| Err("there are no other plans".into()),
+        );
+        let text = format!(
+            "system = {{ kind = 'command', nodes = 3, start = 'server {{addr}}' }}
+            workload = {{ kind = 'scenario', scenario = [{{ step = [{{ request = 'GET /' }}] }}] }}
+            load.rate = '10/s'
+            faults.at = [{{ at = '1s', lasts = '1s', target = 'n1', {fault} }}]"
+        );
+        let source = runner::PlanSource { name: "plan.toml", text: &text, set: &[], seed: Some(1) };
+        REGISTRY.read_plan(&source).unwrap_or_else(|errors| panic!("{errors}"))
+    }
+
+    #[test]
+    fn commands_get_every_fault_but_lies_name_servers_and_the_bandwidth_of_all_links() {
+        for (fault, expected) in [
+            ("kind = 'power-cut'", "supported"),
+            ("kind = 'clock'", "supported"),
+            ("kind = 'reorder'", "supported"),
+            ("kind = 'bandwidth', from = 'n2'", "supported"),
+            ("kind = 'bandwidth'", "no congestion control"),
+            ("kind = 'dns'", "have a name server"),
+            ("kind = 'new-address'", "have a name server"),
+            ("kind = 'lie'", "cannot be made Byzantine"),
+        ] {
+            let plan = plan(fault);
+            let obstacle = unsupported(&plan.schedule.faults[0], &plan.system);
+            let outcome = obstacle.map_or("supported".into(), |obstacle| obstacle.to_string());
+            assert!(outcome.contains(expected), "{fault}: {outcome}");
+        }
+    }
+}

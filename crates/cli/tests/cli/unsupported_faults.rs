@@ -66,18 +66,6 @@ fn strict_refuses_before_anything_is_started() {
     }
 }
 
-/// A testbed knows cuts, losses and delays. A kind of another name that makes them needs them all
-/// the same.
-#[test]
-#[ignore = "wall clock: cargo xtask test"]
-fn what_a_fault_does_to_links_must_be_supported() {
-    let bench = Bench::new();
-    let fault = "kind = \"clock\"\ntarget = \"leader\"";
-    bench.write("reach.toml", &PLAN.replace(fault, "kind = \"flaky\"\ntarget = \"leader\""));
-    let arguments = ["run", "reach.toml", "--strict", "--set", "testbed=loopback", "--set", "relays=false"];
-    bench.assize(&arguments).refuses(69, &["fault #1 flaky", "`relays = false`"]);
-}
-
 #[test]
 #[ignore = "wall clock: cargo xtask test"]
 fn an_old_etcd_is_refused_with_its_version() {

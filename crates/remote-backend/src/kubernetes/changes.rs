@@ -17,7 +17,7 @@ use super::exits::lost_data;
 use super::objects::RunNamespaces;
 use super::startup::{ObstacleOutlook, obstacle};
 use super::tracker::{PodStates, PodTracker, TrackedPod};
-use super::undo::UndoList;
+use super::undo::{UndoList, UndoStep};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const EVICTION_INTERVAL: Duration = Duration::from_millis(500);
@@ -28,7 +28,6 @@ const CREATION_TIMEOUT: Duration = Duration::from_secs(2);
 const MIN_REPORTED_WAIT: Duration = Duration::from_secs(1);
 /// A rollout has failed when a new pod has started again so often.
 const MAX_RESTARTS_IN_ROLLOUT: u64 = 3;
-const SET_IMAGE: &[&str] = &["set", "image"];
 
 /// What the threads of faults share.
 pub(super) struct ChangeTools {
@@ -151,20 +150,9 @@ impl ChangeTools {
         format!("{}/{}", api::collection("apps/v1", &self.namespaces.of_nodes, resource), api::encode(&workload.name))
     }
 
-    /// Stores the `kubectl` command that restores a setting of a workload. Returns its description.
-    fn store_undo(&self, workload: &Workload, setting: &str, command: &[&str], value: &str) -> Result<String, String> {
-        let namespace = &self.namespaces.of_nodes;
-        let object = format!("{}/{}", workload.kind.resource().unwrap_or_default(), workload.name);
-        let what = format!("the {setting} of `{object}` in `{namespace}`");
-        // The run's own namespace goes anyway.
-        if self.namespaces.is_attached() {
-            let restore = [command, &["--namespace", namespace, &object, value]].concat();
-            let wait = ["rollout", "status", "--namespace", namespace, &object];
-            // The system itself may never get ready with its old number of replicas.
-            let calls: &[&[&str]] = if command == SET_IMAGE { &[&restore, &wait] } else { &[&restore] };
-            self.undo.add(&what, calls)?;
-        }
-        Ok(what)
+    /// Stores how a setting of a workload is restored. The run's own namespace goes anyway.
+    fn store_undo(&self, step: &UndoStep) -> Result<(), String> {
+        if self.namespaces.is_attached() { self.undo.add(step) } else { Ok(()) }
     }
 
     fn roll_out(&self, workload: &Workload, image: Option<&str>) -> Result<String, String> {
@@ -185,7 +173,12 @@ impl ChangeTools {
             let container =
                 container.ok_or_else(|| failed(format!("it has no container `{}`", wanted.unwrap_or_default())))?;
             let [container, before] = ["name", "image"].map(|key| text(&container[key]));
-            self.store_undo(workload, &format!("image `{container}`"), SET_IMAGE, &format!("{container}={before}"))?;
+            self.store_undo(&UndoStep::restore_image(
+                &self.namespaces.of_nodes,
+                &object_name(workload),
+                container,
+                before,
+            ))?;
             template["spec"] = json!({ "containers": [{ "name": container, "image": image }] });
         }
         let began = Instant::now();
@@ -213,16 +206,16 @@ impl ChangeTools {
         let spec = &self.api.get(&path).map_err(failed)?["spec"];
         let before = spec["replicas"].as_u64().unwrap_or(1);
         let wanted = replicas.map_or(before + 1, u64::from);
-        let deletes_claims = spec["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete";
-        if wanted < before && deletes_claims && self.namespaces.is_attached() {
+        if self.namespaces.is_attached() && scaling_deletes_claims(spec, wanted) {
             return Err(format!("`{name}` was not scaled, because that would delete its volume claims"));
         }
-        let undo = self.store_undo(workload, "replicas", &["scale"], &format!("--replicas={before}"))?;
+        let undo = UndoStep::restore_replicas(&self.namespaces.of_nodes, &object_name(workload), before);
+        self.store_undo(&undo)?;
         set_replicas(wanted)?;
         let is_reached = wanted != before && self.wait_until(self.limit, has_pods(wanted));
         self.wait_for_end(is_over);
         set_replicas(before)?;
-        self.undo.undo(&undo)?;
+        self.undo.undo(&undo.what)?;
         self.wait_until(if wanted > before { self.limit } else { CREATION_TIMEOUT }, has_pods(before));
         if is_reached {
             Ok(format!("`{name}` was scaled from {before} to {wanted}, and back"))
@@ -255,6 +248,17 @@ impl ChangeTools {
         let text = format!("Kubernetes took another {} to start {}", show_duration(wait), awaited?);
         Some(FaultEvidence { restart_wait: Some(wait), ..FaultEvidence::new(true, text) })
     }
+}
+
+/// `deployments/web`, as `kubectl` names it.
+fn object_name(workload: &Workload) -> String {
+    format!("{}/{}", workload.kind.resource().unwrap_or_default(), workload.name)
+}
+
+/// Whether a workload with this `spec` loses volumes when it is scaled to so many replicas.
+fn scaling_deletes_claims(spec: &serde_json::Value, replicas: u64) -> bool {
+    let shrinks = replicas < spec["replicas"].as_u64().unwrap_or(1);
+    shrinks && spec["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete"
 }
 
 /// `None` while the rollout goes on. The pods from the index `old` on are new.
@@ -295,4 +299,17 @@ fn awaits_kubernetes(states: &PodStates, tracked: &TrackedPod, restarts: &Restar
     let has_started = pod.all_containers().any(|container| !container.id().is_empty());
     let is_stuck = obstacle(states, pod).is_some_and(|obstacle| obstacle.outlook != ObstacleOutlook::Usual);
     !pod.is_ending() && (is_in_back_off || (!has_started && !is_stuck))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scaling_down_loses_data_only_if_the_workload_deletes_its_claims() {
+        let spec = |policy| json!({ "replicas": 3, "persistentVolumeClaimRetentionPolicy": { "whenScaled": policy } });
+        assert_eq!([2, 3, 4].map(|replicas| scaling_deletes_claims(&spec("Delete"), replicas)), [true, false, false]);
+        assert!(!scaling_deletes_claims(&spec("Retain"), 2));
+        assert!(!scaling_deletes_claims(&json!({ "replicas": 3 }), 0));
+    }
 }

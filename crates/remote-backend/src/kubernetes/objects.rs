@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 
 use super::api::{self, ApiClient};
 use super::gate::NetworkGate;
-use super::undo::UndoList;
+use super::undo::{UndoList, UndoStep};
 
 /// The label of the run's namespaces, and of its objects outside them. Its value is the run's own namespace.
 const RUN_LABEL: &str = "assize-run";
@@ -81,7 +81,7 @@ impl RunNamespaces {
         mut labels: Map<String, Value>,
     ) -> Result<(), String> {
         labels.insert(RUN_LABEL.into(), self.own.as_str().into());
-        undo.add_namespace(name)?;
+        undo.add(&UndoStep::delete_namespace(name))?;
         let namespace = json!({ "metadata": { "name": name, "labels": labels } });
         api.create("/api/v1/namespaces", &namespace).map_err(|error| format!("cannot create a namespace: {error}"))?;
         Ok(())
@@ -106,6 +106,15 @@ pub(super) fn place(
             kinds.insert(kind, (text(&resource["name"]).to_string(), resource["namespaced"] == true));
         }
     }
+    place_by_kinds(&kinds, system, namespaces, objects)
+}
+
+fn place_by_kinds(
+    kinds: &ServedKinds,
+    system: &KubernetesSystem,
+    namespaces: &RunNamespaces,
+    objects: Vec<Value>,
+) -> Result<Vec<PlacedObject>, String> {
     let mut placed = Vec::new();
     for object in objects {
         let version = text(&object["apiVersion"]);
@@ -143,8 +152,11 @@ pub(super) fn add_storage_classes(
     Ok(())
 }
 
-/// The kinds that the manifests define themselves: by group and kind, the plural and whether it has namespaces.
-fn defined_kinds(objects: &[Value]) -> BTreeMap<(String, String), (String, bool)> {
+/// By group and kind, the plural and whether its objects have namespaces.
+type ServedKinds = BTreeMap<(String, String), (String, bool)>;
+
+/// The kinds that the manifests define themselves.
+fn defined_kinds(objects: &[Value]) -> ServedKinds {
     let definitions = objects.iter().filter(|object| object["kind"] == "CustomResourceDefinition");
     let entry = |spec: &Value| {
         let kind = (text(&spec["group"]).to_string(), text(&spec["names"]["kind"]).to_string());
@@ -186,14 +198,20 @@ impl PlacedObject {
         }
     }
 
-    /// It is deleted by the run's label, so that an object of that name which was there before stays.
-    fn store_deletion(&self, undo: &UndoList, run: &str) -> Result<(), String> {
+    /// The object to create. One outside the run's namespace has the run's label, and a step that deletes it.
+    fn to_create(&self, namespaces: &RunNamespaces) -> (Value, Option<UndoStep>) {
+        let mut object = self.object.clone();
+        if let Some(metadata) = object["metadata"].as_object_mut() {
+            // A manifest may have been saved from a cluster.
+            metadata.retain(|key, _| !["resourceVersion", "uid", "ownerReferences"].contains(&key.as_str()));
+        }
+        if !self.is_outside(namespaces) {
+            return (object, None);
+        }
+        object["metadata"]["labels"][RUN_LABEL] = namespaces.own.as_str().into();
         let kind = format!("{}.{}", self.resource, self.group);
-        let kind = kind.trim_end_matches('.');
-        let namespace = self.namespace.as_deref().unwrap_or("default");
-        let selector = format!("--selector={RUN_LABEL}={run}");
-        let place = self.namespace.as_ref().map(|namespace| format!(" in `{namespace}`")).unwrap_or_default();
-        undo.add(&format!("its `{kind}`{place}"), &[&["delete", kind, "--namespace", namespace, &selector]])
+        let label = format!("{RUN_LABEL}={}", namespaces.own);
+        (object, Some(UndoStep::delete_labelled(kind.trim_end_matches('.'), self.namespace.as_deref(), &label)))
     }
 }
 
@@ -206,18 +224,11 @@ pub(super) fn create(
     gate: Option<&NetworkGate>,
 ) -> Result<(), String> {
     for placed in objects {
-        let mut object = placed.object.clone();
+        let (mut object, deletion) = placed.to_create(namespaces);
         if let Some(gate) = gate {
             gate.add_to(&mut object);
         }
-        if let Some(metadata) = object["metadata"].as_object_mut() {
-            // A manifest may have been saved from a cluster.
-            metadata.retain(|key, _| !["resourceVersion", "uid", "ownerReferences"].contains(&key.as_str()));
-        }
-        if placed.is_outside(namespaces) {
-            placed.store_deletion(undo, &namespaces.own)?;
-            object["metadata"]["labels"][RUN_LABEL] = namespaces.own.as_str().into();
-        }
+        deletion.iter().try_for_each(|step| undo.add(step))?;
         let create = || api.create(&format!("{}?fieldValidation=Strict", placed.path()), &object);
         let mut created = create();
         for _ in 1..NEW_KIND_ATTEMPTS {
@@ -234,3 +245,6 @@ pub(super) fn create(
     }
     Ok(())
 }
+
+#[cfg(test)]
+pub(super) mod tests;

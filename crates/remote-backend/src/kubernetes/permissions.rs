@@ -115,3 +115,54 @@ fn role(needed: &BTreeSet<Permission>) -> String {
     }
     role
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::super::objects::tests::{namespaces, object, placed};
+    use super::*;
+    use crate::testing::{kubernetes_plan, kubernetes_system};
+
+    /// The permissions of a run whose nodes are in this namespace, each as `VERB RESOURCE in NAMESPACE`.
+    fn permissions(of_nodes: &str, settings: &str, objects: Vec<Value>) -> BTreeSet<String> {
+        let plan = kubernetes_plan(settings);
+        let objects = placed("system.allow_outside_objects = true", objects).unwrap();
+        let needed = needed(kubernetes_system(&plan), &plan, &namespaces(of_nodes), &objects);
+        needed.iter().map(|it| format!("{} {} in {}", it.verb, it.resource, it.namespace)).collect()
+    }
+
+    #[test]
+    fn running_pods_are_only_read_unless_a_fault_changes_them() {
+        let changes = |fault: &str| {
+            let all = permissions("live", &crate::testing::fault_setting(fault), Vec::new());
+            let is_read = |line: &String| ["get ", "list ", "watch "].iter().any(|verb| line.starts_with(verb));
+            Vec::from_iter(all.into_iter().filter(|line| line.ends_with(" in live") && !is_read(line))).join(", ")
+        };
+        assert_eq!(changes("kind = 'kill', target = 'web'"), "");
+        assert_eq!(changes("kind = 'delete-pod', target = 'web'"), "delete pods in live");
+        assert_eq!(changes("kind = 'evict', target = 'web'"), "create pods/eviction in live");
+        assert_eq!(changes("kind = 'scale', target = 'web'"), "patch deployments in live, patch statefulsets in live");
+    }
+
+    #[test]
+    fn whatever_is_created_outside_must_also_be_deletable() {
+        let added =
+            |object| Vec::from_iter(&permissions("run", "", vec![object]) - &permissions("run", "", Vec::new()));
+        assert_eq!(added(object("ConfigMap", None)), ["create configmaps in run"]);
+        let outside = ["create configmaps in live", "delete configmaps in live", "list configmaps in live"];
+        assert_eq!(added(object("ConfigMap", Some("live"))), outside);
+        assert!(added(object("PersistentVolumeClaim", None)).contains(&"delete storageclasses in ".to_string()));
+    }
+
+    #[test]
+    fn only_a_run_that_deploys_offline_needs_network_policies() {
+        let has_policies = |(of_nodes, settings)| {
+            permissions(of_nodes, settings, Vec::new()).contains("create networkpolicies in run")
+        };
+        assert_eq!(
+            [("run", ""), ("run", "system.offline = false"), ("live", "")].map(has_policies),
+            [true, false, false]
+        );
+    }
+}

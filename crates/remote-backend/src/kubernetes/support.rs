@@ -125,3 +125,56 @@ fn unsupported_change(change: &PodChange, kind: WorkloadKind) -> Option<Unsuppor
     };
     Some(Unsupported::new(reason, hint))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{assert_support, fault_setting, kubernetes_plan};
+
+    #[test]
+    fn a_fault_needs_the_agent_a_controller_or_another_testbed() {
+        let ask_agent = |need| {
+            let reason = match need {
+                AgentNeed::Signals => "an agent for signals",
+                AgentNeed::Limits => "an agent for limits",
+                AgentNeed::Filter => "an agent for packets",
+            };
+            Some(Unsupported::new(reason, ""))
+        };
+        for (fault, expected) in [
+            ("kind = 'delete-pod', target = 'web'", "supported"),
+            ("kind = 'evict', target = 'db'", "supported"),
+            ("kind = 'rollout', target = 'web'", "supported"),
+            ("kind = 'scale', target = 'web'", "supported"),
+            ("kind = 'delete-pod', target = 'lone'", "no controller would replace its pod"),
+            ("kind = 'kill', target = 'web'", "an agent for signals"),
+            ("kind = 'pause', target = 'web'", "an agent for signals"),
+            ("kind = 'slow-cpu', target = 'web'", "an agent for limits"),
+            ("kind = 'partition', target = 'web'", "an agent for packets"),
+            ("kind = 'reset', target = 'web'", "an agent for packets"),
+            ("kind = 'dns', target = 'web'", "an agent for packets"),
+            ("kind = 'delay', target = 'web'", "can only be dropped"),
+            ("kind = 'clock', target = 'web'", "which Kubernetes does not give"),
+            ("kind = 'full-disk', target = 'web'", "which Kubernetes does not give"),
+            ("kind = 'rolling-restart', target = 'web'", "restarts its pods itself"),
+        ] {
+            let plan = kubernetes_plan(&fault_setting(fault));
+            assert_support(fault, unsupported(&plan.schedule.faults[0], &plan.system, &ask_agent), expected);
+        }
+    }
+
+    #[test]
+    fn a_change_of_running_pods_needs_a_controller_that_can_make_it() {
+        let scale = PodChange::Scale { replicas: None };
+        let rollout = PodChange::Rollout { image: None };
+        for (change, kind, expected) in [
+            (&rollout, WorkloadKind::DaemonSet, "supported"),
+            (&scale, WorkloadKind::DaemonSet, "a DaemonSet has no replicas"),
+            (&PodChange::Evict, WorkloadKind::Other, "supported"),
+            (&rollout, WorkloadKind::Other, "belong to an operator"),
+            (&scale, WorkloadKind::Other, "belong to an operator"),
+        ] {
+            assert_support(expected, unsupported_change(change, kind), expected);
+        }
+    }
+}

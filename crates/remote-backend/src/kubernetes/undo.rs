@@ -14,6 +14,52 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 /// The command of a heal that needs no further proof.
 const NEVER_BROKEN: &str = "false";
 
+/// The calls of `kubectl` that undo one change.
+pub(super) struct UndoStep {
+    /// The change. It follows the words "has not healed".
+    pub what: String,
+    calls: Vec<Vec<String>>,
+}
+
+impl UndoStep {
+    fn new(what: String, calls: &[&[&str]]) -> UndoStep {
+        UndoStep { what, calls: calls.iter().map(|call| call.iter().map(|word| word.to_string()).collect()).collect() }
+    }
+
+    /// Deletes a namespace. Its pods get no grace period, because their data goes with them.
+    pub fn delete_namespace(name: &str) -> UndoStep {
+        let delete = ["delete", "namespace", name, "--ignore-not-found"];
+        let delete_pods = ["delete", "pods", "--all", "--namespace", name, "--grace-period=1", "--wait=false"];
+        let begin = [&delete[..], &["--wait=false"]].concat();
+        UndoStep::new(format!("the namespace `{name}`"), &[&begin, &delete_pods, &delete])
+    }
+
+    /// Deletes the objects of a kind by a label, so that one of the same name which was there before stays.
+    pub fn delete_labelled(kind: &str, namespace: Option<&str>, label: &str) -> UndoStep {
+        let place = namespace.map(|namespace| format!(" in `{namespace}`")).unwrap_or_default();
+        let delete = ["delete", kind, "--namespace", namespace.unwrap_or("default"), &format!("--selector={label}")];
+        UndoStep::new(format!("its `{kind}`{place}"), &[&delete])
+    }
+
+    /// Gives a container of a workload, like `deployments/web`, its image back, and waits for that rollout.
+    pub fn restore_image(namespace: &str, workload: &str, container: &str, image: &str) -> UndoStep {
+        let restore = ["set", "image", "--namespace", namespace, workload, &format!("{container}={image}")];
+        let wait = ["rollout", "status", "--namespace", namespace, workload];
+        UndoStep::new(format!("the image `{container}` of `{workload}` in `{namespace}`"), &[&restore, &wait])
+    }
+
+    /// It does not wait, because the system itself may never get ready with its old number of replicas.
+    pub fn restore_replicas(namespace: &str, workload: &str, replicas: u64) -> UndoStep {
+        let restore = ["scale", "--namespace", namespace, workload, &format!("--replicas={replicas}")];
+        UndoStep::new(format!("the replicas of `{workload}` in `{namespace}`"), &[&restore])
+    }
+
+    #[cfg(test)]
+    pub fn script(&self) -> String {
+        Vec::from_iter(self.calls.iter().map(|call| call.join(" "))).join("; ")
+    }
+}
+
 /// The changes that are not undone yet.
 pub(super) struct UndoList {
     kubectl: Kubectl,
@@ -31,26 +77,18 @@ impl UndoList {
         lock(&self.pending).is_empty()
     }
 
-    /// Stores calls of `kubectl` that undo a change, unless that change has some already. `what` follows
-    /// the words "has not healed".
-    pub fn add(&self, what: &str, calls: &[&[&str]]) -> Result<(), String> {
+    /// Stores a step, unless its change has one already. That has the earlier value.
+    pub fn add(&self, UndoStep { what, calls }: &UndoStep) -> Result<(), String> {
         let mut pending = lock(&self.pending);
         if pending.iter().all(|(known, _)| known != what) {
-            let heal = Vec::from_iter(calls.iter().map(|arguments| self.kubectl.shell_line(arguments))).join(" && ");
+            let line = |call: &Vec<String>| self.kubectl.shell_line(&Vec::from_iter(call.iter().map(String::as_str)));
+            let heal = Vec::from_iter(calls.iter().map(line)).join(" && ");
             let command = HealCommand::new(&self.run, what.into(), [heal, NEVER_BROKEN.into()], TIMEOUT);
             let stored =
                 PendingHeal::store(command).map_err(|error| format!("cannot store how to undo it: {error}"))?;
             pending.push((what.into(), stored));
         }
         Ok(())
-    }
-
-    /// Stores the deletion of a namespace. Its pods get no grace period, because their data goes with them.
-    pub fn add_namespace(&self, name: &str) -> Result<(), String> {
-        let delete = ["delete", "namespace", name, "--ignore-not-found"];
-        let delete_pods = ["delete", "pods", "--all", "--namespace", name, "--grace-period=1", "--wait=false"];
-        let begin = [&delete[..], &["--wait=false"]].concat();
-        self.add(&format!("the namespace `{name}`"), &[&begin, &delete_pods, &delete])
     }
 
     /// Undoes one change now.
@@ -76,5 +114,31 @@ impl Drop for UndoList {
     /// After a panic.
     fn drop(&mut self) {
         self.finish();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_step_names_its_namespace_and_the_earlier_value() {
+        for (step, script) in [
+            (
+                UndoStep::delete_namespace("run"),
+                "delete namespace run --ignore-not-found --wait=false; \
+                 delete pods --all --namespace run --grace-period=1 --wait=false; delete namespace run --ignore-not-found",
+            ),
+            (
+                UndoStep::restore_image("live", "deployments/web", "app", "web:1"),
+                "set image --namespace live deployments/web app=web:1; rollout status --namespace live deployments/web",
+            ),
+            (
+                UndoStep::restore_replicas("live", "statefulsets/db", 3),
+                "scale --namespace live statefulsets/db --replicas=3",
+            ),
+        ] {
+            assert_eq!(step.script(), script);
+        }
     }
 }

@@ -85,3 +85,43 @@ pub(crate) fn delays(rule: &LinkRule) -> bool {
 fn actions(injection: &Injection, plan: &RunPlan) -> Vec<FaultAction> {
     injection.actions(&ClusterView::new(plan.system.nodes(), Some(NodeId(0))))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{assert_support, fault_setting, ssh_plan};
+
+    /// A host that lacks what is named.
+    fn host(lacks: &str) -> HostCheck {
+        let lack = |what: &str| (lacks == what).then(|| (format!("no {what}"), String::new()));
+        HostCheck {
+            missing: Vec::new(),
+            versions: Vec::new(),
+            notes: Vec::new(),
+            ports: Vec::new(),
+            sources: Vec::new(),
+            no_filter: lack("nft"),
+            no_delay: lack("netem"),
+            no_limits: lack("cpu").map(|(why, _)| (Controller::Cpu, why)).into_iter().collect(),
+        }
+    }
+
+    #[test]
+    fn a_fault_needs_its_tool_on_every_host() {
+        for (kind, lacks, expected) in [
+            ("kill", "nft", "supported"),
+            ("partition", "netem", "supported"),
+            ("partition", "nft", "no nft"),
+            ("delay", "", "supported"),
+            ("delay", "netem", "no netem"),
+            ("delay", "nft", "no nft"),
+            ("slow-cpu", "nft", "supported"),
+            ("slow-cpu", "cpu", "no cpu"),
+            ("duplicate", "", "can only be dropped and delayed"),
+            ("clock", "", "which other hosts do not give"),
+        ] {
+            let plan = ssh_plan(&fault_setting(&format!("kind = '{kind}', target = 'n1'")));
+            assert_support(kind, unsupported(&plan.schedule.faults[0], &plan, &[host(""), host(lacks)]), expected);
+        }
+    }
+}
