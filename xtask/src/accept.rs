@@ -57,11 +57,11 @@ const STEPS: &[Step] = &[
     },
     Step {
         name: "long-tests",
-        promise: "the tests that `.ci/run` has no time for pass",
+        promise: "all long tests pass, of which `.ci/run` draws only some",
         runs: 1,
         run: |acceptance| {
             let docker = Docker::provide()?;
-            run_tests(acceptance, "slow", &|test| has_tier(test, "long-tests"), &docker.environment)
+            run_tests(acceptance, "slow", &|test| test.tier == Tier::Long, &docker.environment)
         },
     },
     Step {

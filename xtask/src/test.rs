@@ -3,11 +3,13 @@
 //! - [`checklist`]: what has not passed yet. It decides what runs, and `--failed` goes on with it.
 //! - [`cargo_test`]: runs the README's command.
 //! - [`nextest`]: runs the ignored tests, which [`tiers`] sorts.
+//! - [`draw`]: which of the long tests a commit gets.
 //! - [`unused`]: finds the tests that nothing runs.
 //! - [`times`]: how long each step and each test took.
 
 mod cargo_test;
 mod checklist;
+mod draw;
 pub(crate) mod nextest;
 pub(crate) mod tiers;
 mod times;
@@ -17,20 +19,18 @@ use std::collections::BTreeMap;
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::thread::ScopedJoinHandle;
+use std::time::Instant;
 
 use crate::docker::Docker;
 use crate::{all_errors, fuzz, install, javascript, kafka, output, python, root, site, skips, step, tools};
 use checklist::{Checklist, FAILED, NOT_RUN, Settings};
 use nextest::Nextest;
-use tiers::Tier;
+use tiers::{Test, Tier};
 use times::Times;
 
 /// The variables that a repeat takes from the first run: with another `CARGO_INCREMENTAL` it would
 /// build everything again, and without `ASSIZE_SKIP_NOTHING` it could skip what has failed.
 const VARIABLES: [&str; 2] = ["CARGO_INCREMENTAL", "ASSIZE_SKIP_NOTHING"];
-
-/// With huge pages for its allocator, the compiler takes about 6 % less time. The tests must not inherit this.
-const COMPILER_ENVIRONMENT: [(&str, &str); 1] = [("MALLOC_CONF", "thp:always,metadata_thp:always")];
 
 const RUSTFMT: &str = "rustfmt";
 const INSTALL: &str = "installing";
@@ -39,6 +39,7 @@ const BUILD: &str = "building";
 const CARGO_TEST: &str = "cargo test";
 /// Stands for all ignored tests, until their programs have told their names.
 const IGNORED_TESTS: &str = "the ignored tests";
+const DRAWN_TESTS: &str = "the long tests of this commit";
 const LIST: &str = "listing the tests";
 const UNUSED_TESTS: &str = "tests that nothing runs";
 const PYTEST: &str = "tests of the pytest plugin";
@@ -67,7 +68,7 @@ pub fn run(arguments: &[String]) -> Result<(), String> {
         }
     }
     let checklist = Checklist::create(&checklist_file(), &settings)?;
-    let steps = [RUSTFMT, CLIPPY, CARGO_TEST, IGNORED_TESTS, UNUSED_TESTS, PYTEST];
+    let steps = [RUSTFMT, CLIPPY, CARGO_TEST, IGNORED_TESTS, DRAWN_TESTS, UNUSED_TESTS, PYTEST];
     let steps = steps.into_iter().chain(LINTS.map(|(name, _)| name));
     steps.chain(settings.install.then_some(INSTALL)).for_each(|step| checklist.add_step(step));
     TestRun { settings, cargo_test_first, checklist, times: Times::default() }.run()
@@ -164,7 +165,10 @@ impl TestRun {
                 run_tier("tests that run one at a time", Tier::Exclusive, "exclusive");
                 self.step_with_parts(PYTEST, |tests| python::test_plugin(tests, &docker.environment));
             });
-            scope.spawn(|| self.lints());
+            scope.spawn(|| {
+                self.run_long_tests(&nextest, &docker);
+                self.lints();
+            });
             run_tier("slow tests", Tier::Slow, "slow");
         });
         join(clippy);
@@ -190,12 +194,12 @@ impl TestRun {
 
     /// False if the build fails, or if no test is left to run.
     fn build(&self) -> bool {
-        let steps = [BUILD, LIST, DOCKER, CARGO_TEST, IGNORED_TESTS, UNUSED_TESTS, PYTEST];
+        let steps = [BUILD, LIST, DOCKER, CARGO_TEST, IGNORED_TESTS, DRAWN_TESTS, UNUSED_TESTS, PYTEST];
         if !steps.iter().any(|step| self.checklist.has_step(step)) && self.checklist.tests().is_empty() {
             return false;
         }
         self.checklist.add_step(BUILD);
-        self.step(BUILD, || step("cargo", &["test", "--no-run"], &COMPILER_ENVIRONMENT));
+        self.step(BUILD, || step("cargo", &["test", "--no-run"], &[]));
         !self.checklist.has_step(BUILD)
     }
 
@@ -206,7 +210,8 @@ impl TestRun {
         let nextest = listed.ok()?;
         let tests = || nextest.tests.iter().filter(|test| test.tier.is_later());
         if self.checklist.has_step(IGNORED_TESTS) {
-            tests().for_each(|test| self.checklist.add_test(&test.program, &test.name, NOT_RUN));
+            let required = tests().filter(|test| test.tier != Tier::Long);
+            required.for_each(|test| self.checklist.add_test(&test.program, &test.name, NOT_RUN));
             self.checklist.end_step(IGNORED_TESTS, Ok(()));
         }
         for (program, name) in self.checklist.tests() {
@@ -218,12 +223,33 @@ impl TestRun {
         Some(nextest)
     }
 
+    /// Repeats the long tests that have failed, or runs them in the order of the commit until their time is used up.
+    fn run_long_tests(&self, nextest: &Nextest, docker: &Docker) {
+        if !self.checklist.has_step(DRAWN_TESTS) {
+            return self.run_tier(DRAWN_TESTS, Tier::Long, "long", nextest, docker);
+        }
+        self.step(DRAWN_TESTS, || {
+            let began = Instant::now();
+            let tests = draw::order(&nextest.tests, &draw::commit());
+            for test in tests.iter().take_while(|_| began.elapsed() < draw::BUDGET) {
+                eprintln!("drawn: cargo xtask accept long-tests/{}", test.name);
+                self.checklist.add_test(&test.program, &test.name, NOT_RUN);
+                self.run_tests(&[test], "long", nextest, docker);
+            }
+            Ok(())
+        });
+    }
+
     /// Runs the tests of one tier that are on the checklist.
     fn run_tier(&self, name: &str, tier: Tier, profile: &str, nextest: &Nextest, docker: &Docker) {
         let left = self.checklist.tests();
         let mut tests = Vec::from_iter(nextest.tests.iter().filter(|test| test.tier == tier));
         tests.retain(|test| left.iter().any(|(program, name)| *program == test.program && *name == test.name));
-        let results = self.times.step(name, || nextest.run(profile, &tests, &docker.environment));
+        self.times.step(name, || self.run_tests(&tests, profile, nextest, docker));
+    }
+
+    fn run_tests(&self, tests: &[&Test], profile: &str, nextest: &Nextest, docker: &Docker) {
+        let results = nextest.run(profile, tests, &docker.environment);
         if let Err(error) = &results {
             tests.iter().for_each(|test| self.checklist.add_test(&test.program, &test.name, error));
         }
@@ -278,7 +304,7 @@ fn clippy() -> Result<(), String> {
 fn optional_cargo(arguments: &[&str]) -> Result<(), String> {
     let subcommand = arguments[0];
     match output("cargo", &[subcommand, "--version"], &root()) {
-        Ok(_) => step("cargo", arguments, &COMPILER_ENVIRONMENT),
+        Ok(_) => step("cargo", arguments, &[]),
         Err(_) => skips::add(&format!("cargo {subcommand}"), "it is not installed"),
     }
 }

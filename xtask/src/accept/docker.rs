@@ -15,7 +15,7 @@ pub(super) fn run(acceptance: &mut Acceptance) -> Result<(), String> {
     let is_chosen = |test: &Test| {
         let is_in_module =
             test.program == "assize::cli" && test.name.split("::").next().is_some_and(|it| modules.contains(&it));
-        (is_in_module && (test.tier.is_later() || has_tier(test, "long-tests"))) || has_tier(test, "docker")
+        (is_in_module && test.tier.is_later()) || has_tier(test, "docker")
     };
     run_tests(acceptance, "slow", &is_chosen, &docker.environment)?;
     if acceptance.parts.is_empty() {

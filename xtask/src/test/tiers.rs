@@ -14,6 +14,8 @@ pub(crate) enum Tier {
     Exclusive,
     /// A thread that waits a few milliseconds for a processor can fail it, so nothing runs beside it.
     Idle,
+    /// Another test of its subject always runs, so this one runs only if the commit draws it.
+    Long,
     /// Too long for CI. The acceptance run of this name has it.
     Acceptance(String),
     /// The reason names no command.
@@ -26,6 +28,7 @@ impl Tier {
             ("one at a time", "cargo xtask test") => Tier::Exclusive,
             ("needs idle processors", "cargo xtask test") => Tier::Idle,
             (_, "cargo xtask test") => Tier::Slow,
+            (_, "cargo xtask accept long-tests") => Tier::Long,
             (_, command) => match command.strip_prefix("cargo xtask accept ") {
                 Some(name) => Tier::Acceptance(name.into()),
                 None => Tier::None,
@@ -35,7 +38,7 @@ impl Tier {
 
     /// Whether `cargo xtask test` runs it with nextest.
     pub(crate) fn is_later(&self) -> bool {
-        matches!(self, Tier::Slow | Tier::Exclusive | Tier::Idle)
+        matches!(self, Tier::Slow | Tier::Exclusive | Tier::Idle | Tier::Long)
     }
 }
 
@@ -82,6 +85,7 @@ mod tests {
         assert_eq!(tier("ignored, needs etcd: cargo xtask test"), Tier::Slow);
         assert_eq!(tier("ignored, one at a time: cargo xtask test"), Tier::Exclusive);
         assert_eq!(tier("ignored, takes minutes: cargo xtask accept truth"), Tier::Acceptance("truth".into()));
+        assert_eq!(tier("ignored, long: cargo xtask accept long-tests"), Tier::Long);
         assert_eq!(tier("ignored, flaky"), Tier::None);
         assert_eq!(tier("ignored"), Tier::None);
     }

@@ -3,6 +3,7 @@
 //! The compiler is silent about a test in a crate with `test = false`, in a file that no module names, or
 //! behind a `cfg` that never holds. So the sources are compared with the lists of the test programs.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::tiers::{Test, Tier};
@@ -10,6 +11,7 @@ use crate::{accept, all_errors, output, read, root};
 
 pub(super) fn check(tests: &[Test]) -> Result<(), String> {
     let mut errors = Vec::from_iter(tests.iter().filter_map(without_command));
+    errors.extend(unguarded_subjects(tests));
     let files =
         output("git", &["grep", "--untracked", "--files-with-matches", r"^ *#\[test\]", "--", "*.rs"], &root())?;
     for file in files.lines().filter(|file| !is_for_another_processor(file)) {
@@ -37,6 +39,17 @@ fn without_command(test: &Test) -> Option<String> {
         Tier::Acceptance(run) if !accept::exists(run) => Some(format!("{program} {name}: there is no `accept {run}`")),
         _ => None,
     }
+}
+
+/// A module of tests is about one subject. If it has long tests, one of its others must run for every commit.
+fn unguarded_subjects(tests: &[Test]) -> Vec<String> {
+    let subject = |test: &Test| (test.program.clone(), test.name.rsplit_once("::").unwrap_or_default().0.to_string());
+    let always_runs = |test: &&Test| matches!(test.tier, Tier::First | Tier::Slow | Tier::Exclusive | Tier::Idle);
+    let guarded = BTreeSet::from_iter(tests.iter().filter(always_runs).map(subject));
+    let long = BTreeSet::from_iter(tests.iter().filter(|test| test.tier == Tier::Long).map(subject));
+    let error =
+        |(program, module): &(String, String)| format!("{program} {module}: all its tests are `long`; make one `slow`");
+    long.difference(&guarded).map(error).collect()
 }
 
 /// `accept arm64` runs the tests of ARM64 on other machines.
@@ -75,6 +88,14 @@ fn test_functions(source: &str) -> Vec<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_subject_with_long_tests_needs_one_that_always_runs() {
+        let test =
+            |(name, tier): (&str, Tier)| Test { program: "cli".into(), folder: "".into(), name: name.into(), tier };
+        let tests = [("a::one", Tier::Long), ("a::two", Tier::Slow), ("b::one", Tier::Long), ("b::two", Tier::None)];
+        assert_eq!(unguarded_subjects(&tests.map(test)), ["cli b: all its tests are `long`; make one `slow`"]);
+    }
 
     #[test]
     fn the_tests_of_a_source_file_are_found() {

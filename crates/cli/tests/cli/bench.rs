@@ -78,6 +78,8 @@ impl Bench {
         command.args(arguments).current_dir(&self.folder).stdin(Stdio::null());
         command.env("XDG_RUNTIME_DIR", self.path("state")).env("TMPDIR", self.path("tmp"));
         command.env("XDG_STATE_HOME", self.path("state")).env("XDG_CACHE_HOME", self.path("state"));
+        // Cargo sets it for the compiler, but it would also change the memory of Redis.
+        command.env_remove("MALLOC_CONF");
         // Otherwise each run would ask git for the status of this whole repository.
         command.env("GIT_CEILING_DIRECTORIES", env!("CARGO_TARGET_TMPDIR"));
         // A version manager's `python3` is a script that starts twenty programs first, which takes
