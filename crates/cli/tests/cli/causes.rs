@@ -177,7 +177,7 @@ fn crashes_and_hangs_have_stacks() {
 }
 
 #[test]
-#[ignore = "long: cargo xtask accept long-tests"]
+#[ignore = "slow: cargo xtask test"]
 fn the_cause_is_the_kill_in_the_middle_of_a_compaction() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);

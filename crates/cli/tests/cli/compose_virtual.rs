@@ -316,7 +316,7 @@ secrets: { word: { environment: WORD } }
 "#;
 
 #[test]
-#[ignore = "long: cargo xtask accept long-tests"]
+#[ignore = "one at a time: cargo xtask test"]
 fn an_upgrade_gives_a_new_container_the_old_volumes_its_configs_and_its_hooks() {
     let _exclusive = exclusive();
     let Some(new) = TestImage::with("upgrade_new", &["/bin/sh", "redis-server"]) else { return };

@@ -28,7 +28,7 @@ vars.engine = 'a'
 actions.compact = 'touch {dir}/compacted'"#;
 
 #[test]
-#[ignore = "long: cargo xtask accept long-tests"]
+#[ignore = "slow: cargo xtask test"]
 fn a_bug_that_needs_a_further_fault_is_not_swallowed() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);

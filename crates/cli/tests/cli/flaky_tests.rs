@@ -66,7 +66,7 @@ fn compile_go(bench: &Bench, flags: &[&str], body: &str) {
 }
 
 #[test]
-#[ignore = "long: cargo xtask accept long-tests"]
+#[ignore = "slow: cargo xtask test"]
 fn a_goroutine_outruns_its_starter() {
     testkit::require!(virtual time);
     testkit::require!(&["go"], root = false);
@@ -93,7 +93,7 @@ fn a_deadlock_between_inlined_locks_is_named_although_a_timer_hides_it_from_go()
 }
 
 #[test]
-#[ignore = "long: cargo xtask accept long-tests"]
+#[ignore = "slow: cargo xtask test"]
 fn the_report_of_the_race_detector_is_the_finding_and_repeats() {
     testkit::require!(virtual time);
     testkit::require!(&["go", "cc"], root = false);
@@ -126,7 +126,7 @@ fn python_is_switched_at_its_lines_also_beside_coverage() {
 }
 
 #[test]
-#[ignore = "long: cargo xtask accept long-tests"]
+#[ignore = "slow: cargo xtask test"]
 fn python_is_switched_at_its_lines_without_coverage() {
     testkit::require!(virtual time);
     testkit::require!(&["/usr/lib/python3/dist-packages/pytest"], root = false);

@@ -12,7 +12,7 @@ const PLAN: &str = "testbed = 'virtual'\nseed = 1\nload.rate = '10/s'\nphases = 
     span = '1500ms..1500ms'\nshare = '100%'\nlimit = 1\n";
 
 #[test]
-#[ignore = "long: cargo xtask accept long-tests"]
+#[ignore = "slow: cargo xtask test"]
 fn the_other_goroutines_run_and_collect_garbage_during_a_hold() {
     testkit::require!(virtual time);
     testkit::require!(&["go"], root = false);

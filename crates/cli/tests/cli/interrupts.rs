@@ -242,13 +242,13 @@ fn in_virtual_time() {
 }
 
 #[test]
-#[ignore = "long: cargo xtask accept long-tests"]
+#[ignore = "slow: cargo xtask test"]
 fn in_containers() {
     check_sample("compose");
 }
 
 #[test]
-#[ignore = "long: cargo xtask accept long-tests"]
+#[ignore = "slow: cargo xtask test"]
 fn on_remote_hosts() {
     check_sample("ssh");
 }

@@ -66,7 +66,7 @@ fn folders_are_measured_checked_and_left_as_they_were() {
 }
 
 #[test]
-#[ignore = "long: cargo xtask accept long-tests"]
+#[ignore = "one at a time: cargo xtask test"]
 fn moosefs_has_stale_files_only_if_its_mounts_cache_names() {
     testkit::require!(&["mfsmaster", "mfschunkserver", "mfsmount", "/dev/fuse"], root = true);
     let bench = Bench::exclusive();

@@ -104,7 +104,7 @@ fn a_double_charge_is_found_and_an_idempotency_key_passes() {
 }
 
 #[test]
-#[ignore = "long: cargo xtask accept long-tests"]
+#[ignore = "slow: cargo xtask test"]
 fn an_application_that_serves_only_https_is_replayed_and_loaded() {
     testkit::require!(virtual time);
     testkit::require!(&[PYTHON, "ip"], root = true);
@@ -136,7 +136,7 @@ fn what_cannot_be_recorded_is_named() {
 }
 
 #[test]
-#[ignore = "long: cargo xtask accept long-tests"]
+#[ignore = "slow: cargo xtask test"]
 fn a_compose_project_is_recorded_searched_and_loaded() {
     const TEST: &str = "a_compose_project_is_recorded_searched_and_loaded";
     testkit::require!(virtual time);

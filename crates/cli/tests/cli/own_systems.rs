@@ -48,7 +48,7 @@ fn transactions_on_sqlite_are_right_and_statements_alone_are_not() {
 
 /// Over HTTP templates for functions that no register has.
 #[test]
-#[ignore = "long: cargo xtask accept long-tests"]
+#[ignore = "one at a time: cargo xtask test"]
 fn a_broker_that_forgets_loses_values_and_gives_held_locks_away() {
     testkit::require!(&["python3"]);
     let _exclusive = exclusive();

@@ -124,7 +124,7 @@ fn raft_kv_that_loses_an_element_is_invalid() {
 }
 
 #[test]
-#[ignore = "long: cargo xtask accept long-tests"]
+#[ignore = "one at a time: cargo xtask test"]
 fn raft_kv_whose_members_change_is_valid() {
     let admin = "admin.at=[{ at = '300ms', do = 'members n1 n2 n3 n4 n5' }, { at = '3500ms', do = 'transfer n4' }, \
         { at = '4s', do = 'members n1 n4 n5' }, { at = '5s', do = 'members n2 n3 n4 n5' }]";
@@ -267,7 +267,7 @@ fn gossip_without_anti_entropy_is_invalid() {
 }
 
 #[test]
-#[ignore = "long: cargo xtask accept long-tests"]
+#[ignore = "slow: cargo xtask test"]
 fn etcd_stays_valid_while_its_members_change() {
     testkit::require!(virtual time);
     testkit::require!(&["etcd", "curl"]);
@@ -382,7 +382,7 @@ fn etcd_can_be_measured() {
 }
 
 #[test]
-#[ignore = "long: cargo xtask accept long-tests"]
+#[ignore = "one at a time: cargo xtask test"]
 fn etcd_can_be_measured_over_grpc() {
     testkit::require!(&["etcd"]);
     measured("bench/etcd-grpc");

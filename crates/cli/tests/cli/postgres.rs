@@ -16,7 +16,7 @@ const NEEDS: &[&str] = &["pg_createcluster", "psql", "/usr/lib/python3/dist-pack
 /// The right plan asks for what PostgreSQL promises, and the server is killed meanwhile; the other
 /// asks for more than the level promises.
 #[test]
-#[ignore = "long: cargo xtask accept long-tests"]
+#[ignore = "one at a time: cargo xtask test"]
 fn postgres_is_serializable_and_lets_writes_skew_below() {
     testkit::require!(NEEDS);
     let bench = Bench::exclusive();

@@ -68,7 +68,7 @@ fn replicas_of_a_redis_cluster_answer_reads_and_masters_get_the_credit_for_write
 }
 
 #[test]
-#[ignore = "long: cargo xtask accept long-tests"]
+#[ignore = "slow: cargo xtask test"]
 fn postgres_loses_writes_only_without_synchronous_commit() {
     testkit::require!(&["pg_createcluster"]);
     let bench = Bench::new();
@@ -78,7 +78,7 @@ fn postgres_loses_writes_only_without_synchronous_commit() {
 }
 
 #[test]
-#[ignore = "long: cargo xtask accept long-tests"]
+#[ignore = "slow: cargo xtask test"]
 fn a_copy_of_zookeeper_has_stale_reads_only_without_sync() {
     testkit::require!(&[
         "java",

@@ -33,7 +33,7 @@ objectives.recovery = '2s'
 explore.faults = ['kill']";
 
 #[test]
-#[ignore = "long: cargo xtask accept long-tests"]
+#[ignore = "slow: cargo xtask test"]
 fn a_missed_recovery_fails_a_search_and_its_saved_plan() {
     testkit::require!(virtual time);
     let bench = Bench::new();

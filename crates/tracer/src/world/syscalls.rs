@@ -175,8 +175,8 @@ const CONTAINER_CALLS: &[(&[i64], Condition, Route)] = &[
     (&[SYS_access, SYS_faccessat, SYS_faccessat2, SYS_chdir], Always, |_, _| Ok(Outcome::Run)),
 ];
 
-/// The routes by system call number.
-static ROUTES: [Option<Route>; 512] = {
+/// The routes by system call number. As a `static`, it would bring every handler into the program of the unit tests.
+const ROUTES: &[Option<Route>; 512] = &{
     let mut routes = [None; 512];
     add_routes(&mut routes, CALLS);
     add_routes(&mut routes, CALLER_CALLS);
