@@ -198,7 +198,7 @@ fn the_site_is_there_before_the_first_search_and_lists_it_while_it_learns() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_bug_that_is_seen_while_learning_needs_a_fresh_run() {
     let api = CardsApi::start();
     let search = ["explore", &api.url(), "--openapi", "openapi.yaml", "--set", "api.settle=200ms", "--times", "1"];

@@ -43,7 +43,7 @@ fn check(bench: &Bench, name: &str, set: &[&str]) -> String {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn wrong_credentials_are_tried_wherever_the_plan_has_them() {
     testkit::require!(&["python3"]);
     let bench = guarded();

@@ -35,7 +35,7 @@ fn the_limit_of_a_server_lies_in_the_bracket() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_graceful_stop_waits_for_slow_answers() {
     let bench = Bench::new();
     let server = slow_store(Duration::from_secs(3));
@@ -55,7 +55,7 @@ fn a_graceful_stop_waits_for_slow_answers() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn each_rate_is_measured_for_a_whole_visit() {
     let bench = Bench::new();
     let server = slow_store(Duration::ZERO);

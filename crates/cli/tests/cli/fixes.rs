@@ -85,7 +85,7 @@ fn mariadb_gets_the_same() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn sqlite_gets_no_index_that_would_refuse_a_payment_in_two_parts() {
     testkit::require!(virtual time);
     search(SQLITE_PLAN).says(&["One fix was tried, and it did not pass", "it also refuses a second request"]);

@@ -97,7 +97,7 @@ fn fresh_clone(bench: &Bench, application: &str, failure: u32) -> Bench {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_saved_failure_takes_the_password_of_an_existing_account_from_the_environment() {
     testkit::require!(virtual time);
     let bench = recorded();

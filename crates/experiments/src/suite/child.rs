@@ -204,6 +204,9 @@ impl Attempt {
             record.message =
                 fs::read_to_string(&self.stderr).unwrap_or_default().trim().trim_start_matches("note: ").into();
         }
+        if job.expected() == Verdict::Valid && verdict == Verdict::Invalid && !timed_out {
+            record.violation = reason(&results).lines().next().map(String::from);
+        }
         record.status = match record.exit_code {
             0 => CaseStatus::Passed,
             1 => CaseStatus::Failed,

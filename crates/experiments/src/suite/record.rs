@@ -107,6 +107,9 @@ pub struct CaseRecord {
     pub seed: u64,
     /// The failure reason, or the values measured by `require`.
     pub message: String,
+    /// What its run has violated, if it was expected to be valid. It is stored only as a part of the message.
+    #[serde(skip)]
+    pub(crate) violation: Option<String>,
     /// The signatures of its run, if that has failed the case.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub signatures: Vec<String>,

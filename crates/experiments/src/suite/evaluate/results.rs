@@ -113,7 +113,10 @@ impl Mutant {
     pub fn explanation(&self) -> String {
         let first = |status| self.trials.iter().find(|trial| trial.status == status);
         match (first(CaseStatus::Failed).or(first(CaseStatus::Error)), &self.build_error) {
-            (Some(trial), _) => format!("{}: {}", trial.id, trial.headline()),
+            (Some(trial), _) => match &trial.violation {
+                Some(violation) => format!("{}: invalid: {violation}", trial.id),
+                None => format!("{}: {}", trial.id, trial.headline()),
+            },
             (None, Some(error)) => format!("it does not build: {}", error.lines().next().unwrap_or_default()),
             (None, None) => String::new(),
         }
