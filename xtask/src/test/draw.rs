@@ -8,7 +8,7 @@ use super::tiers::{Test, Tier};
 use crate::{output, root};
 
 /// No further long test begins after this time.
-pub(super) const BUDGET: Duration = Duration::from_secs(180);
+pub(super) const BUDGET: Duration = Duration::from_secs(120);
 
 /// The hash of the checkout's commit; empty outside a repository.
 pub(super) fn commit() -> String {

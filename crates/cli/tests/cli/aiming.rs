@@ -219,7 +219,7 @@ fn every_aimed_fault_fires_and_the_schedule_of_the_plan_is_ignored() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_saved_failure_works_in_a_copy_of_the_project_and_needs_its_faults() {
     testkit::require!(&["cc"], root = false);
     let bench = with_store(Bench::new());
@@ -285,7 +285,7 @@ fn an_action_that_ends_its_node_has_had_an_effect_in_virtual_time() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn an_action_that_ends_its_node_has_had_an_effect_in_real_time() {
     names_the_action_that_has_ended_its_node("testbed=loopback");
 }

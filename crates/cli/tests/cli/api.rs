@@ -175,7 +175,7 @@ fn a_login_that_does_not_work_is_named_and_not_stored() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_search_saves_each_bug_once_and_can_excuse_it() {
     testkit::require!(virtual time);
     let bench = Bench::new();

@@ -195,7 +195,7 @@ fn an_advisory_that_cannot_be_compared_is_not_run_until_it_is_accepted() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_leak_is_minimized_from_a_fresh_node_and_an_exception_is_named() {
     testkit::require!(&["python3"]);
     let bench = guarded();

@@ -99,7 +99,7 @@ fn calls_are_counted_by_the_wall_clock_unless_the_plan_watches_nothing() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn an_objective_counts_only_the_calls_whose_request_is_known() {
     testkit::require!(virtual time);
     testkit::require!(&["/usr/bin/python3"]);

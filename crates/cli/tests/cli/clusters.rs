@@ -157,7 +157,7 @@ fn a_program_that_dies_shows_its_log_in_short_output_too() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn the_stored_plan_runs_from_any_folder() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);

@@ -92,7 +92,7 @@ fn sqlite_gets_no_index_that_would_refuse_a_payment_in_two_parts() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn an_index_has_the_user_only_if_the_rule_is_for_each_user() {
     testkit::require!(virtual time);
     let bench = Bench::new();

@@ -93,7 +93,7 @@ fn a_deadlock_between_inlined_locks_is_named_although_a_timer_hides_it_from_go()
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn the_report_of_the_race_detector_is_the_finding_and_repeats() {
     testkit::require!(virtual time);
     testkit::require!(&["go", "cc"], root = false);

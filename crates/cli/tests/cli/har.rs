@@ -246,7 +246,7 @@ fn the_correct_shop_passes_at_its_limits() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn an_edit_that_is_refused_when_repeated_does_not_go_last() {
     testkit::require!(virtual time);
     let (bench, _) = explore_shop("none", "--times=1", &["edits"]);

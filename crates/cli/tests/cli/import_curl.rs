@@ -97,7 +97,7 @@ const LISTED: &[(&str, &str)] = &[
 const VARIABLES: [(&str, &str); 3] = [("TOKEN", "t0k3n"), ("PASSWORD", "p@ss:w"), ("COOKIE", "a=1; b=2; c=3")];
 
 #[test]
-#[ignore = "needs curl: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_plan_sends_what_curl_sends() {
     testkit::require!(&["bash", "curl"]);
     let (host, requests) = serve();

@@ -136,7 +136,7 @@ fn what_cannot_be_recorded_is_named() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_compose_project_is_recorded_searched_and_loaded() {
     const TEST: &str = "a_compose_project_is_recorded_searched_and_loaded";
     testkit::require!(virtual time);

@@ -79,7 +79,7 @@ fn has_control_groups(test: &str) -> bool {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn a_lease_expires_under_pressure_in_namespaces() {
     if !has_control_groups("a_lease_expires_under_pressure_in_namespaces") {
         return;
@@ -107,7 +107,7 @@ fn a_lease_expires_under_pressure_over_ssh() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "needs idle processors: cargo xtask test"]
 fn a_lease_expires_under_pressure_in_containers() {
     let test = "a_lease_expires_under_pressure_in_containers";
     let Some(image) = has_control_groups(test).then(|| TestImage::with("pressure", &["sh"])).flatten() else { return };

@@ -70,7 +70,7 @@ fn search_with_fix(fix: &str, code: i32) {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_search_around_a_saved_failure_rejects_a_fix_that_only_moves_the_bug_and_passes_the_right_one() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);

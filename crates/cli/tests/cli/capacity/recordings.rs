@@ -52,7 +52,7 @@ fn new_users_meet_the_limit_of_a_till_and_the_plan_is_saved() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn stock_that_runs_out_is_no_capacity() {
     testkit::require!(&["/usr/bin/python3"], root = true);
     let bench = Bench::new();
