@@ -1,9 +1,12 @@
 //! Tests unmodified programs in virtual time: a seed repeats a run exactly, and a seed search ends
 //! with a small run that fails.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::bench::{Bench, CommandOutput, read_json, root};
+
+/// The machine's own, since the Python of a virtual environment ignores the packages in the home folder.
+const PYTHON: &str = "/usr/bin/python3";
 
 /// Ten seconds of a cluster that loses its leader, from any folder and in any environment. What
 /// clients and faults did.
@@ -40,6 +43,31 @@ fn repeats(system: &str) {
 fn a_store_of_ours_repeats_in_virtual_time() {
     testkit::require!(virtual time);
     repeats("raft-kv");
+}
+
+#[test]
+fn nodes_and_tests_find_the_python_packages_in_the_home_folder() {
+    testkit::require!(virtual time);
+    if !testkit::available("nodes_and_tests_find_the_python_packages_in_the_home_folder", &[PYTHON], false) {
+        return;
+    }
+    let (bench, home) = (Bench::new(), Bench::new());
+    let mut python = std::process::Command::new(PYTHON);
+    python.args(["-c", "import site; print(site.getusersitepackages(), end='')"]).env("HOME", home.path(""));
+    let packages = PathBuf::from(CommandOutput::of(python.env_remove("PYTHONUSERBASE").output().expect("it runs")).out);
+    std::fs::create_dir_all(&packages).expect("a folder");
+    let server = "import socket, sys, time\nlistener = socket.create_server(('', int(sys.argv[1])))\ntime.sleep(99)\n";
+    std::fs::write(packages.join("installed_server.py"), server).expect("a file");
+    std::fs::write(packages.join("installed_test.py"), "").expect("a file");
+    let plan = format!(
+        "testbed = 'virtual'\nphases.load = '1s'\n\
+         system = {{ kind = 'command', nodes = 1, start = '{PYTHON} -m installed_server {{port}}' }}\n\
+         tests.installed = {{ command = '{PYTHON} -m installed_test', repeat = false }}\n"
+    );
+    bench.write("plan.toml", &plan);
+    let mut command = bench.command(&["run", "plan.toml"]);
+    CommandOutput::of(command.env("HOME", home.path("")).env_remove("PYTHONUSERBASE").output().expect("it runs"))
+        .expect(0);
 }
 
 #[test]

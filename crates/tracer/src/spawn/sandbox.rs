@@ -155,5 +155,12 @@ fn default_environment(host: &str) -> Environment {
         // A program that finds what an earlier run has compiled is not the same program.
         ("PYTHONDONTWRITEBYTECODE", "1".into()),
     ];
-    defaults.into_iter().map(|(name, value)| (name.into(), value)).collect()
+    let packages = python_user_base().map(|folder| ("PYTHONUSERBASE", folder.into()));
+    defaults.into_iter().chain(packages).map(|(name, value)| (name.into(), value)).collect()
+}
+
+/// Where pip has installed packages for a user without root. Python would look for them below the node's `HOME`.
+fn python_user_base() -> Option<PathBuf> {
+    let chosen = std::env::var_os("PYTHONUSERBASE").map(PathBuf::from);
+    chosen.or_else(|| Some(std::env::home_dir()?.join(".local"))).filter(|folder| folder.join("lib").is_dir())
 }
