@@ -21,6 +21,11 @@ OPTIONS = {
     "stop-early": ["--set=objectives.stop_early=true"],
     "no-online-check": ["--set=check.online=false"],
     "closed-loop": ['--set=load={ profile = "closed", processes = 4, think = "200ms" }'],
+    "ramp-of-rates": ['--set=load={ stages = [{ rate = "20/s", over = "1s" }, { rate = "2/s", over = "4s" }] }'],
+    "ramp-of-users": [
+        '--set=load={ profile = "closed", think = "200ms" }',
+        '--set=load.stages=[{ users = 4, over = "1s" }, { users = 1, over = "4s" }]',
+    ],
     "warm-up": ["--set=phases.warmup=200ms"],
     "two-jobs": ["--jobs=2"],
 }
@@ -81,7 +86,9 @@ def explore(attempt: Attempt) -> int:
     if attempt.option() == "aimed":
         write = f'"POST {system.recorded_write}"'
         words.append(f"--set=api.pairs=[[{write}, {write}]]")
-    words += OPTIONS["two-jobs"] if attempt.option() == "two-jobs" else ["--jobs=1"]
+    else:
+        words += OPTIONS[attempt.option()]
+    words += [] if attempt.option() == "two-jobs" else ["--jobs=1"]
     if system.recorded_write:
         return attempt.assize(*words, "--har=visit.har", "--times=8")
     if system.has_openapi:

@@ -45,10 +45,11 @@ def options(system: System, command: str) -> list[str]:
     """Those that narrow or extend a test. `commands.OPTIONS` has their arguments."""
     # A closed loop waits for the system, so it cannot overload it, and has no visitors who wait for a user.
     loops = [] if system.name in ("overloaded", "stall-of-all-users") else ["closed-loop"]
+    ramps = ["ramp-of-rates", "ramp-of-users"] if system.fault and system.has_errors else []
     if command == "explore":
-        return ["none", "two-jobs", *(["aimed"] if system.recorded_write else [])]
+        return ["none", "two-jobs", *ramps, *(["aimed"] if system.recorded_write else [])]
     if command == "run":
-        return ["none", "strict", "twice", "stop-early", "no-online-check", *loops, "warm-up"]
+        return ["none", "strict", "twice", "stop-early", "no-online-check", *loops, *ramps, "warm-up"]
     return ["none", *loops] if command == "load" and system.name != "stall" else []
 
 

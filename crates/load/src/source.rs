@@ -15,6 +15,8 @@ use crate::shard::Shard;
 use crate::stage::{Limit, Work};
 
 mod list;
+#[cfg(test)]
+mod tests;
 
 use list::ListEntries;
 pub use list::ListSource;
@@ -66,6 +68,8 @@ pub struct OpenLoop {
     /// How many of this engine's arrivals were queued so far.
     admitted: u64,
     next: Option<Time>,
+    /// The seconds between two arrivals in overtime. Set once the planned arrivals are used up.
+    mean_gap: Option<f64>,
     queue: VecDeque<(u64, Time)>,
     free: VecDeque<u32>,
     /// The most recently freed process sends next.
@@ -120,11 +124,38 @@ struct LoadState {
     graceful: GracefulStop,
 }
 
+impl LoadState {
+    /// The end without overtime.
+    fn planned_end(&self) -> Time {
+        Time(self.end.nanos().saturating_sub(self.overtime.as_nanos() as u64))
+    }
+
+    /// Whether the time ends it, and no count.
+    fn has_fixed_length(&self) -> bool {
+        self.end != Time::MAX && self.max_operations == u64::MAX
+    }
+}
+
 impl OpenLoop {
     fn new(mut cursor: ArrivalCursor, load: LoadState, processes: usize) -> Self {
         let next = cursor.due(load.shard.nth(0)).map(|after| load.start + after);
         let free = (0..processes as u32).collect();
-        OpenLoop { load, cursor, admitted: 0, next, queue: VecDeque::new(), free, rotation: None, burst: 1 }
+        let queue = VecDeque::new();
+        OpenLoop { load, cursor, admitted: 0, next, mean_gap: None, queue, free, rotation: None, burst: 1 }
+    }
+
+    /// When an arrival is due. Those of the overtime come at the mean rate, because a ramp may end at zero, or at
+    /// an overload.
+    fn due(&mut self, arrival: u64) -> Option<Time> {
+        let start = self.load.start;
+        let planned_end = self.load.planned_end();
+        let planned = self.cursor.due(arrival).map(|after| start + after);
+        if planned.is_some_and(|due| due < planned_end) || !self.load.has_fixed_length() {
+            return planned;
+        }
+        let gap = *self.mean_gap.get_or_insert(planned_end.since(start).as_secs_f64() / arrival as f64);
+        let after = Duration::try_from_secs_f64(gap * arrival as f64).ok()?;
+        Some(planned_end.max(start + after))
     }
 
     /// When the next arrival is due, if one is within the stage.
@@ -136,8 +167,7 @@ impl OpenLoop {
     /// comes earlier, unless a count is to end it: that time is only a limit.
     fn admitted_all(&self, now: Time) -> bool {
         let LoadState { end, max_operations, .. } = self.load;
-        let has_fixed_length = end != Time::MAX && max_operations == u64::MAX;
-        now >= end || self.admitted >= max_operations || (self.next.is_none() && !has_fixed_length)
+        now >= end || self.admitted >= max_operations || (self.next.is_none() && !self.load.has_fixed_length())
     }
 
     fn admit(&mut self, now: Time) -> u64 {
@@ -149,7 +179,7 @@ impl OpenLoop {
             self.admitted += 1;
             let arrival = self.load.shard.nth(self.admitted);
             let first_of_burst = arrival.saturating_sub((self.load.base + arrival) % self.burst);
-            self.next = self.cursor.due(first_of_burst).map(|after| self.load.start + after);
+            self.next = self.due(first_of_burst);
         }
         self.admitted - before
     }
@@ -178,14 +208,25 @@ impl ClosedLoop {
     /// Queues a process for its next operation, unless the shape has none for it.
     fn think(&mut self, until: Time, process: u32) {
         let has_more = self.shape.iterations.is_none_or(|limit| self.iterations[process as usize] < limit);
-        let active = self.shape.next_active(self.load.shard.nth(process.into()), until.since(self.load.start));
-        let Some(until) = active.filter(|_| has_more).map(|after| self.load.start + after) else { return };
+        let Some(until) = self.next_active(process, until).filter(|_| has_more) else { return };
         // Think times are usually equal, so the new entry usually goes last.
         let index = match self.thinking.back() {
             Some((last, _)) if *last > until => self.thinking.partition_point(|(other, _)| *other <= until),
             _ => self.thinking.len(),
         };
         self.thinking.insert(index, (until, process));
+    }
+
+    /// When a process may next begin an operation. In overtime, stages keep their mean number of users.
+    fn next_active(&self, process: u32, from: Time) -> Option<Time> {
+        let start = self.load.start;
+        let user = self.load.shard.nth(process.into());
+        let planned = self.shape.next_active(user, from.since(start)).map(|after| start + after);
+        let planned_end = self.load.planned_end();
+        if planned.is_some_and(|at| at < planned_end) || self.shape.stages.is_empty() || self.shape.ends_by_count() {
+            return planned;
+        }
+        ((user as f64) < self.shape.mean_users()).then(|| from.max(planned_end))
     }
 }
 
@@ -459,6 +500,12 @@ impl Source<'_> {
             Source::Open(OpenLoop { load, .. }) if now < load.end => load.graceful.busy,
             _ => 0,
         }
+    }
+
+    /// When a load stops sending if it has no overtime.
+    pub(crate) fn planned_end(&self) -> Option<Time> {
+        let (Source::Open(OpenLoop { load, .. }) | Source::Closed(ClosedLoop { load, .. })) = self else { return None };
+        Some(load.planned_end())
     }
 
     /// Moves the end of a load that still runs to this time after its limit.

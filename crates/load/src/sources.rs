@@ -189,8 +189,11 @@ impl<'a> Sources<'a> {
         self.all_mut().for_each(|source| source.stop(now));
     }
 
+    /// Only the loads that end last go on. An earlier one, such as a spike, keeps its planned length.
     pub(crate) fn set_overtime(&mut self, now: Time, overtime: Duration) {
-        self.all_mut().for_each(|source| source.set_overtime(now, overtime));
+        let last_end = self.all().filter_map(Source::planned_end).max().filter(|_| self.waiting.is_empty());
+        let last_sources = self.all_mut().filter(|source| source.planned_end() == last_end);
+        last_sources.for_each(|source| source.set_overtime(now, overtime));
     }
 
     pub(crate) fn listed(&self, place: u32) -> Option<Invocation> {

@@ -79,6 +79,18 @@ impl LoadShape {
         stages.chain(work_limit).reduce(Duration::saturating_add).filter(|length| !length.is_zero())
     }
 
+    /// The mean number of users over the stages. If those take no time, it is the last number.
+    pub fn mean_users(&self) -> f64 {
+        let mut users = 0.0;
+        let mut user_seconds = 0.0;
+        for stage in &self.stages {
+            user_seconds += (users + stage.users as f64) / 2.0 * stage.over.as_secs_f64();
+            users = stage.users as f64;
+        }
+        let seconds: f64 = self.stages.iter().map(|stage| stage.over.as_secs_f64()).sum();
+        if seconds > 0.0 { user_seconds / seconds } else { users }
+    }
+
     /// The first time from `from` on at which this user is active, if there is one. User `u`, from
     /// 0, is active while the number of users is above `u`.
     pub fn next_active(&self, user: u64, from: Duration) -> Option<Duration> {

@@ -104,7 +104,7 @@ impl BasePlan {
                 // Drawn faults, latencies, timeouts and holds make the operations of a sound system fail.
                 document.set(ERROR_SHARE, "100%")?;
                 // But the errors of faults must end.
-                if self.load.is_steady && !self.has_lasting_disturbance(case) {
+                if !self.has_lasting_disturbance(case) {
                     document.set(RECOVERED_ERROR_SHARE, &Share(self.load.recovered_error_share).literal())?;
                 } else {
                     document.remove(RECOVERED_ERROR_SHARE);

@@ -143,7 +143,7 @@ impl TeamMember {
         self.recorders.iter_mut().for_each(|recorder| recorder.begin_stage(stage.order.first_index));
         self.grants = vec![0; self.recorders.len()];
         self.commit(self.horizon)?;
-        let grants = self.grant(stage);
+        let grants = self.grant(stage, Duration::ZERO);
         self.send(Poll { stage: Some(stage.order), grants, ..Poll::default() });
         Ok(())
     }
@@ -175,7 +175,7 @@ impl TeamMember {
             }
             Some(Err(why)) => return Err(io::Error::other(format!("agent {}: {why}", self.results.load.name))),
             None => {
-                let grants = self.grant(stage);
+                let grants = self.grant(stage, control.overtime());
                 let stop = control.is_stopped();
                 let abort = control.is_aborted();
                 self.send(Poll { grants, overtime: control.overtime(), stop, abort, ..Poll::default() });
@@ -184,8 +184,8 @@ impl TeamMember {
         Ok(())
     }
 
-    /// Extends the grants: by the schedule, or in a closed loop by the rate so far.
-    fn grant(&mut self, stage: &RunningStage<'_>) -> Vec<u64> {
+    /// Extends the grants: by the schedule, or in a closed loop and in overtime by the rate so far.
+    fn grant(&mut self, stage: &RunningStage<'_>, overtime: Duration) -> Vec<u64> {
         let StageOrder { start_ns, length, first_index, .. } = stage.order;
         let scheduled = stage.profile.due_by(length.min(self.now().since(Time(start_ns)) + GRANT_AHEAD));
         let scheduled = scheduled.filter(|_| stage.generator.sessions().is_none_or(|it| it.loads().is_empty()));
@@ -198,7 +198,8 @@ impl TeamMember {
             let by_rate = recorder.next_index() + ahead.max(MIN_CLOSED_GRANT) * stride;
             // Poisson arrivals can exceed their mean, so the grant also follows the indices used.
             let by_schedule = |count: f64| (first_index + count as u64).max(recorder.next_index() + 1) + slack(count);
-            *grant = scheduled.map_or(by_rate, by_schedule).max(*grant);
+            let for_overtime = if overtime.is_zero() { 0 } else { by_rate };
+            *grant = scheduled.map_or(by_rate, by_schedule).max(for_overtime).max(*grant);
         }
         self.grants.clone()
     }

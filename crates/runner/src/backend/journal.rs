@@ -233,7 +233,7 @@ impl<'a> Journal<'a> {
     /// How much longer than planned the load is to go on, because its errors are not back within their limit. A
     /// backend passes it to the load engine after each [`tick`](Self::tick).
     pub fn overtime(&self) -> std::time::Duration {
-        self.recovery.as_ref().map(RecoveryWatch::overtime).unwrap_or_default()
+        self.recovery.as_ref().map(RecoveryWatch::overtime_with_reserve).unwrap_or_default()
     }
 
     /// Whether the errors of the load are back within their limit, or need not be.
@@ -356,7 +356,8 @@ impl<'a> Journal<'a> {
 
     /// Records that the load ends at this time, because these objectives can no longer be met.
     pub(crate) fn objectives_lost(&mut self, at: Time, objectives: Vec<String>, why: &str) -> Result<(), RunError> {
-        let planned = Time(self.record.load_length_ns).seconds() - self.overtime().as_secs_f64();
+        let overtime = self.recovery.as_ref().map(RecoveryWatch::overtime).unwrap_or_default();
+        let planned = Time(self.record.load_length_ns).seconds() - overtime.as_secs_f64();
         let lasted = self.shorten_load(at).as_secs_f64();
         let reason = format!("the load ended after {lasted:.1} s of {planned} s, because {why}");
         let record = EarlyStopRecord { at_ns: at.nanos(), objectives, reason: reason.clone() };

@@ -1,7 +1,7 @@
 //! Decides from the ticks of a load whether it has recovered from its faults, and how long it goes on if not.
 //!
-//! Recovered means that the errors are back within their limit, and one success does not show that. So a
-//! steady load goes on beyond its planned end until it has recovered, or `recovery.timeout` has passed.
+//! Recovered means that the errors are back within their limit, and one success does not show that. So the
+//! load goes on beyond its planned end until it has recovered, or `recovery.timeout` has passed.
 
 use std::time::Duration;
 
@@ -26,12 +26,15 @@ pub(crate) struct RecoveryWatch {
     timeout: Duration,
     /// The planned length of the load.
     planned: Duration,
-    /// Whether the load can last longer than that.
+    /// Whether the load can last longer than that. One with a count cannot, and has only the faults that tests request.
     can_go_on: bool,
     /// Whether nodes may refuse operations because they are standbys.
     may_have_standbys: bool,
     load_start: Time,
     overtime: Duration,
+    has_faults: bool,
+    /// Whether the last tick of the planned load is still to come.
+    awaits_last_tick: bool,
     /// Of the warm-up and the load before the first fault.
     usual: OperationCounts,
     /// The last tick's phase, and its counts since the start of that phase.
@@ -75,7 +78,8 @@ impl RecoveryWatch {
             return None;
         }
         Some(RecoveryWatch {
-            can_go_on: plan.has_steady_load(),
+            can_go_on: !crate::plan::ends_by_count(&plan.load.shape, Some(&*plan.load.generator)),
+            has_faults: !plan.schedule.faults.is_empty(),
             may_have_standbys: plan.system.info().serving_nodes() > 1 && plan.load.generator.sessions().is_none(),
             ..RecoveryWatch::new(plan.recovered_error_share(), recovery.timeout, plan.phases.load)
         })
@@ -90,6 +94,8 @@ impl RecoveryWatch {
             may_have_standbys: false,
             load_start: Time::ZERO,
             overtime: Duration::ZERO,
+            has_faults: true,
+            awaits_last_tick: false,
             usual: OperationCounts::default(),
             last_tick: None,
             disturbance: None,
@@ -116,6 +122,12 @@ impl RecoveryWatch {
         self.overtime
     }
 
+    /// The overtime that the engine gets. A slow fault keeps ticks from being seen in time, so the load must not end
+    /// before its last tick has been seen.
+    pub fn overtime_with_reserve(&self) -> Duration {
+        if self.has_faults && self.awaits_last_tick { self.overtime.max(MAX_LATE_LENGTH) } else { self.overtime }
+    }
+
     pub fn load_length(&self) -> Duration {
         self.planned + self.overtime
     }
@@ -126,6 +138,9 @@ impl RecoveryWatch {
     }
 
     pub fn add(&mut self, tick: &load::Tick) {
+        // Ticks come a little late.
+        let next_tick = tick.at + load::TICK.mul_f64(1.1);
+        self.awaits_last_tick = tick.phase == Phase::Load && next_tick < self.load_start + self.planned;
         let total = OperationCounts::from_tick(tick);
         let earlier = self.last_tick.replace((tick.phase, total)).filter(|(phase, _)| *phase == tick.phase);
         let counts = total.minus(earlier.map(|(_, counts)| counts).unwrap_or_default());
@@ -151,13 +166,14 @@ impl RecoveryWatch {
         let is_disturbed = disturbance.has_had_errors || hangs;
         let deadline = disturbance.healed.unwrap_or(now) + self.timeout;
         let late = disturbance.ticks.iter().rev().take_while(|(start, _)| *start >= deadline);
-        let has_late_operations = late.map(|(_, counts)| counts.all).sum::<u64>() >= LATE_OPERATIONS;
+        let late_operations: u64 = late.map(|(_, counts)| counts.all).sum();
         let (since, recent) = disturbance.recent_counts();
         let has_recovered = !is_disturbed || (recent.all >= MIN_OPERATIONS && self.is_within_limit(recent));
-        let has_timed_out = now >= deadline + HOLD;
+        // A load that has sent nothing since the deadline shows nothing about that time.
+        let has_timed_out = now >= deadline + HOLD && (late_operations > 0 || is_waiting);
         let since_ns = if has_timed_out { deadline } else { since }.nanos();
         self.unrecovered = (!has_recovered).then_some(UnrecoveredLoad { since_ns, has_timed_out });
-        let is_decided = has_recovered || (has_timed_out && has_late_operations);
+        let is_decided = has_recovered || (has_timed_out && late_operations >= LATE_OPERATIONS);
         if self.can_go_on {
             self.overtime = if is_decided { now } else { deadline + MAX_LATE_LENGTH }.since(planned_end);
         }

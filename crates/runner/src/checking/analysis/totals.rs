@@ -39,7 +39,8 @@ impl StoredRun {
 
     /// Whether the history has as many operations or iterations as the schedule.
     fn has_all_requests(&self, results: &RunResults) -> bool {
-        let by_time = self.plan.load.profile.due_by(self.span().length()).unwrap_or_default();
+        let without_overtime = self.span().length().min(self.plan.phases.load);
+        let by_time = self.plan.load.profile.due_by(without_overtime).unwrap_or_default();
         let due = self.plan.load.shape.count.map_or(by_time, |count| by_time.min(count as f64));
         let recorded = match self.plan.load.generator.sessions() {
             Some(_) => results.breakdown.scenarios.iter().map(|scenario| scenario.begun).sum(),
