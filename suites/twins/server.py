@@ -167,6 +167,8 @@ def note(method: str, id: str, fields: dict[str, Any]) -> Response:
 
 def respond(store: Store, method: str, path: str, body: Any) -> Response:
     _, resource, name = (path + "/").split("/")[:3]
+    if BUG == "login-wall" and resource not in ("", "login"):
+        return 303, {}
     routes: dict[str, Callable[[], Response]] = {
         "work": work,
         "jobs": lambda: job(name) if name else (200, {"job": str(time.monotonic())}),
@@ -193,7 +195,7 @@ def serve_connection(store: Store, connection: socket.socket) -> None:
             body = value if isinstance(value, str) else json.dumps(value)
             lines = [f"HTTP/1.1 {status} -", f"Content-Length: {len(body)}"]
             lines.append("Content-Type: " + ("text/html" if isinstance(value, str) else "application/json"))
-            lines += ["Location: https://login.test/"] if status == 302 else []
+            lines += {302: ["Location: https://login.test/"], 303: ["Location: /login"]}.get(status, [])
             connection.sendall("\r\n".join([*lines, "", body]).encode())
 
 

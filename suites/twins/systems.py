@@ -79,6 +79,7 @@ SYSTEMS = [
     ),
     System("graphql-errors", (*WITHOUT_FAULTS, "load", "try")),
     System("redirect", (*WITHOUT_FAULTS, "load", "try"), exit_code=2),
+    System("login-wall", WITHOUT_FAULTS, exit_code=2),
     System("wrong-answer", (*WITHOUT_FAULTS, "try"), steps='{ request = "GET /work", check.text = "done" }'),
     System("crash", (*WITHOUT_FAULTS, "load", "pytest")),
     System("bad-log-line", (*WITHOUT_FAULTS, "pytest"), settings={"check.log_patterns": '["FATAL"]'}),

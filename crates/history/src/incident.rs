@@ -10,6 +10,8 @@ base::named_enum! {
         Reconnect => "reconnects",
         /// A redirect was taken for the answer, although the plan did not ask for that.
         UnfollowedRedirect => "redirects not followed",
+        /// A step without a check was led to another page for now, such as a login form, and always to the same one.
+        Diversion => "redirects to one other page",
         /// A stream or a WebSocket ended while a step still needed it.
         DroppedStream => "dropped streams",
         /// The server closed a WebSocket between two steps.

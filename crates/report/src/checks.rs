@@ -73,3 +73,10 @@ pub fn unfollowed_redirects(clients: &ClientStats, answers: u64) -> Option<Findi
     }
     (*count as f64 > measure::DEFAULT_ERROR_SHARE * answers as f64).then_some(finding)
 }
+
+/// The finding of [`PAGES`], if nine tenths of the `answers` came from one page that their steps did not ask for.
+pub fn diverted_steps(clients: &ClientStats, answers: u64) -> Option<Finding> {
+    let (count, first) = clients.incident(Incident::Diversion)?;
+    let finding = Finding::new(FindingKind::DivertedSteps).with("count", count).with("answers", answers);
+    (10 * count >= 9 * answers).then(|| finding.with_detail(first))
+}

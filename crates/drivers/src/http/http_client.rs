@@ -107,8 +107,8 @@ pub trait Exchange: Send {
     /// Receives the events of a stream before [`answer`](Exchange::answer).
     fn heed_events(&mut self, _invocation: &Invocation, _events: Events) {}
 
-    /// If the last answer was a redirect that it could not follow: where to, and why not.
-    fn take_unfollowed_redirect(&mut self) -> Option<String> {
+    /// If a redirect has kept the last answer from being the page that was asked for: how, and where it led.
+    fn take_redirect_incident(&mut self) -> Option<(Incident, String)> {
         None
     }
 }
@@ -226,8 +226,8 @@ impl<E: Exchange> HttpClient<E> {
         }
         match self.exchange.answer(&pending.invocation, &mut pending.before, response) {
             Some(answer) => {
-                if let Some(redirect) = self.exchange.take_unfollowed_redirect() {
-                    effects.incident(Incident::UnfollowedRedirect, &redirect);
+                if let Some((incident, description)) = self.exchange.take_redirect_incident() {
+                    effects.incident(incident, &description);
                 }
                 self.finish(&pending, answer, effects);
                 effects

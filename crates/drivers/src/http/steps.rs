@@ -41,6 +41,7 @@ use crate::http::graphql;
 use crate::http::http_client::Exchange;
 use crate::http::http1::{self, Response};
 
+mod diversions;
 mod extract;
 mod page;
 mod patterns;
@@ -51,6 +52,7 @@ mod stream;
 mod tests;
 
 use crate::http::cookies::CookieJar;
+use diversions::Diversions;
 use extract::{StepResponse, Taken};
 use page::{BodyText, ResponseBody};
 use redact::Redactor;
@@ -74,6 +76,7 @@ pub struct StepExchange {
     /// The events of the last response, if it was a stream.
     events: Option<Events>,
     unfollowed_redirect: Option<String>,
+    diversions: Diversions,
 }
 
 /// As many as browsers follow.
@@ -119,6 +122,7 @@ impl StepExchange {
             began: now,
             events: None,
             unfollowed_redirect: None,
+            diversions: Diversions::default(),
         }
     }
 
@@ -433,6 +437,10 @@ impl Exchange for StepExchange {
                 if invocation.request.function.is_mutation() && !matches!(status, 307 | 308) {
                     before.push(Datum::Nil);
                 }
+                // A check, or the setting `redirects`, says that the plan knows where the step leads.
+                if !extract::needs_body(&invocation.body) && invocation.body.get("redirects").is_none() {
+                    self.diversions.follow(&self.request, status);
+                }
                 self.request = next;
                 return None;
             }
@@ -440,6 +448,7 @@ impl Exchange for StepExchange {
         } else {
             self.conclude(invocation, response)
         };
+        self.diversions.arrive(&self.request, || step_name(&invocation.body).to_string());
         self.under_way = false;
         Some(answer)
     }
@@ -452,8 +461,9 @@ impl Exchange for StepExchange {
         self.events = Some(events);
     }
 
-    fn take_unfollowed_redirect(&mut self) -> Option<String> {
-        self.unfollowed_redirect.take()
+    fn take_redirect_incident(&mut self) -> Option<(history::Incident, String)> {
+        let unfollowed = self.unfollowed_redirect.take().map(|text| (history::Incident::UnfollowedRedirect, text));
+        unfollowed.or(self.diversions.take_description().map(|text| (history::Incident::Diversion, text)))
     }
 
     fn has_value(&self, _function: Function) -> bool {

@@ -464,6 +464,12 @@ finding_kinds! {
         ],
         signature: ["answers were redirects that were not followed"],
     }
+    /// Temporary redirects have led nine tenths of the steps to one page, and no check looks at it.
+    DivertedSteps = "diverted-steps", Undecided {
+        fields: [count, answers],
+        title: ["{count} of {answers} steps were redirected to one and the same page"],
+        signature: ["steps were redirected to one and the same page"],
+    }
     /// An admin operation of the plan did not succeed.
     AdminFailed = "admin-failed", Undecided {
         fields: [operation],

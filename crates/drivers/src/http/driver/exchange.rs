@@ -101,8 +101,8 @@ impl Exchange for RoutingExchange {
         self.steps.heed_events(invocation, events);
     }
 
-    fn take_unfollowed_redirect(&mut self) -> Option<String> {
-        self.steps.take_unfollowed_redirect()
+    fn take_redirect_incident(&mut self) -> Option<(history::Incident, String)> {
+        self.steps.take_redirect_incident()
     }
 
     /// The history has the responses of steps, with their own secrets redacted.

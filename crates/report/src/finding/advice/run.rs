@@ -301,6 +301,12 @@ pub(super) const ADVICE: &[Advice] = &[
                is the right answer, expect its status, with `check.status` or `--expect-status`.",
     },
     Advice {
+        kinds: &[DivertedSteps],
+        causes: "The users are not logged in, or the application shows a page for maintenance.",
+        next: "Log in first; `assize try` shows the page. If it is the right one, check its text, or set \
+               `redirects = true`.",
+    },
+    Advice {
         kinds: &[AdminFailed],
         causes: "The cluster had no leader at that moment, or the operation's command is wrong.",
         next: "Run the plan without faults. If the operation works there, move it away from the fault.",

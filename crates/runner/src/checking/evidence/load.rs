@@ -28,9 +28,10 @@ pub(super) fn check(run: &EvidenceSource<'_>, evidence: &mut Evidence) {
     if run.faults.is_empty() && run.plan.schedule.admin.is_empty() && !allows_errors {
         evidence.checks.extend(checks::streams_stay_open(run.clients, "`objectives.error_share`"));
     }
-    if run.clients.incident(Incident::UnfollowedRedirect).is_some() {
+    if [Incident::UnfollowedRedirect, Incident::Diversion].into_iter().any(|it| run.clients.incident(it).is_some()) {
         let answers = run.load().filter(|operation| operation.completion.is_answer()).count() as u64;
-        if let Some(finding) = checks::unfollowed_redirects(run.clients, answers) {
+        let unfollowed = checks::unfollowed_redirects(run.clients, answers);
+        if let Some(finding) = unfollowed.or_else(|| checks::diverted_steps(run.clients, answers)) {
             evidence.report(checks::PAGES, vec![finding]);
         }
     }
