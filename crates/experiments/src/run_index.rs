@@ -23,6 +23,7 @@ mod run;
 mod search;
 mod search_progress;
 mod shifts;
+mod stored;
 mod suite;
 mod trends;
 mod variant;

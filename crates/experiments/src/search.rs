@@ -217,7 +217,7 @@ pub fn follow_child(
             child.folder = Some(folder.into());
         }
     })?;
-    child.error = String::from_utf8_lossy(&output.stderr).trim().trim_start_matches("error: ").to_string();
+    child.error = testbed::child::error_text(&output.stderr);
     Ok(child)
 }
 

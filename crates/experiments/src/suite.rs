@@ -12,6 +12,7 @@ mod case;
 mod child;
 mod condition;
 mod coverage;
+mod ending;
 mod error;
 pub mod evaluate;
 mod execution;

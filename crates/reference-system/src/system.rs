@@ -42,9 +42,13 @@ impl ReferenceProtocol {
             }
         }
         if let Err(message) = self.boot(&parameters, nodes) {
-            // A protocol's error message begins with the name of the setting.
-            let named = self.parameters.iter().find(|field| message.starts_with(&format!("`{}`", field.key)));
-            let key = named.map_or("nodes", |field| field.key);
+            // The wrong setting is the one without which this error is gone.
+            let is_cause = |key: &&str| {
+                let mut others = parameters.clone();
+                others.remove(*key);
+                self.boot(&others, nodes).err().as_ref() != Some(&message)
+            };
+            let key = self.parameters.iter().map(|field| field.key).find(is_cause).unwrap_or("nodes");
             let bug = parameters.get("bug").filter(|_| key == "bug").map_or("", String::as_str);
             let help = plan::did_you_mean(bug, self.bugs.iter().map(|bug| bug.name));
             table.error(key, message, help.unwrap_or_default());

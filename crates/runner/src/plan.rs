@@ -293,7 +293,7 @@ impl RunPlan {
             seed: self.seed,
             testbed: self.backend.name,
             virtual_time: self.backend.virtual_time,
-            has_load: self.load.is_sent,
+            shows_progress: !self.load.is_sent && self.execution.foreground.is_none(),
             settle: self.phases.settle,
             requires_recovery: self.checks.recovery.required,
             recovery_timeout: self.checks.recovery.timeout,

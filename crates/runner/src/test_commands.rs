@@ -78,7 +78,7 @@ struct TestScheduler {
     services: Vec<SdkOutput>,
     next_sdk_poll: Time,
     passed: u64,
-    /// When progress is shown next. A load shows its own.
+    /// When progress is shown next.
     next_progress: Time,
 }
 
@@ -165,7 +165,7 @@ impl TestScheduler {
             services: Vec::new(),
             next_sdk_poll: Time::ZERO,
             passed: 0,
-            next_progress: if input.has_load { Time::MAX } else { Time::ZERO + PROGRESS_INTERVAL },
+            next_progress: if input.shows_progress { Time::ZERO + PROGRESS_INTERVAL } else { Time::MAX },
         })
     }
 

@@ -219,6 +219,11 @@ fn tie(command: &mut Command, on_parent_death: Signal) -> &mut Command {
     command.stdin(Stdio::null()).process_group(0)
 }
 
+/// The standard error of a child as a part of our own message, which gets its own label.
+pub fn error_text(printed: &[u8]) -> String {
+    String::from_utf8_lossy(printed).trim().trim_start_matches("error: ").trim_start_matches("note: ").into()
+}
+
 #[cfg(test)]
 mod tests {
     use std::os::unix::process::ExitStatusExt;

@@ -173,10 +173,8 @@ pub(super) struct ForegroundView;
 
 impl View for ForegroundView {
     fn show(&mut self, event: &Event) {
-        let is_shown = match event {
-            Event::Note { text } => !text.starts_with("tests: "),
-            _ => matches!(event, Event::Started { .. } | Event::Ready { .. } | Event::Stopped { .. }),
-        };
+        let is_shown =
+            matches!(event, Event::Note { .. } | Event::Started { .. } | Event::Ready { .. } | Event::Stopped { .. });
         if is_shown && let Some(line) = view::line(event) {
             eprintln!("{line}");
         }

@@ -160,7 +160,7 @@ fn execute(plan: RunPlan, runs: &Path, stop: &Stop, recording: &Recording) -> Re
             eprintln!("starting {plan}");
             run_folder = Some(PathBuf::from(folder));
         }
-        Event::Note { text } if !text.starts_with("tests: ") => eprintln!("note: {text}"),
+        Event::Note { text } => eprintln!("note: {text}"),
         _ => {}
     });
     recording.finish();

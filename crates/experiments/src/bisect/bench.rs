@@ -153,7 +153,8 @@ fn test_files(request: &Bisection) -> Result<Vec<PathBuf>, BisectError> {
             ..crate::suite::Selection::default()
         };
         let jobs = crate::suite::Suite::read(&files[0]).and_then(|suite| selection.jobs(&suite));
-        let jobs = jobs.map_err(|error| BisectError::Usage(error.to_string().trim_start_matches("error: ").into()))?;
+        let jobs =
+            jobs.map_err(|error| BisectError::Usage(testbed::child::error_text(error.to_string().as_bytes())))?;
         files.extend(jobs.first().and_then(crate::suite::Job::plan).map(PathBuf::from));
     }
     Ok(files)

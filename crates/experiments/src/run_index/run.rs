@@ -10,9 +10,9 @@ use runner::GitCommit;
 use serde::{Deserialize, Serialize};
 
 use crate::run_index::folder::RunsFolder;
-use crate::run_index::message_signature;
 use crate::run_index::suite::{IndexedSuite, SuiteCase};
 use crate::run_index::variant::Variant;
+use crate::run_index::{message_signature, stored};
 
 /// How long a run that has stopped its nodes is assumed to be still checking its history.
 const MAX_CHECK_TIME: Duration = Duration::from_secs(600);
@@ -252,7 +252,7 @@ impl IndexedRun {
         } else if case.status == "failed" && !matches!(self.status, RunStatus::Failed | RunStatus::Damaged) {
             self.status = RunStatus::Failed;
             self.reason = case.message.clone().unwrap_or_default();
-            self.signatures = message_signature(self.reason.split(": ").next().unwrap_or_default());
+            self.signatures = message_signature(case.cause.as_deref().unwrap_or(stored::cause_in(&self.reason)));
             self.examples = self.reason.lines().next().unwrap_or_default().to_string();
             self.kinds = vec![report::FindingKind::Other];
             self.case_command = Some(case.command.clone());

@@ -51,6 +51,9 @@ pub struct SuiteCase {
     pub seconds: Option<f64>,
     /// Why it did not pass.
     pub message: Option<String>,
+    /// The message of a failed case, without what is particular to its run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
     /// The name of its run folder.
     pub run: Option<String>,
     /// What it adds to the exit code of the suite.

@@ -3,7 +3,7 @@
 //! 1. `start` spawns the job, and the pool calls `poll` until that returns an exit status.
 //! 2. If a signal ends the run before it writes its results, `poll` replaces the child with
 //!    `assize report`, which checks the partial history. `recover` begins at this step.
-//! 3. `finish` builds the case record from the job's exit status and the run's results.
+//! 3. `finish` collects the job's exit status and the run's results, which [`JobEnding`] judges.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader};
@@ -12,24 +12,19 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use base::io_error::at;
-use report::Verdict;
 use serde_json::Value;
-use testbed::child::{StopReason, SupervisedChild};
+use testbed::child::{StopReason, SupervisedChild, error_text};
 
 use crate::suite::case::Target;
-use crate::suite::expectation::has_violation;
+use crate::suite::ending::JobEnding;
 use crate::suite::job::Job;
-use crate::suite::record::{CaseRecord, CaseStatus, create_folder};
-use crate::suite::render::show_seconds;
+use crate::suite::record::{CaseRecord, create_folder};
 
 /// Timeout for `assize report` on a run that wrote no results.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The exit code of a run that a signal has stopped.
 const INTERRUPTED: i32 = 130;
-
-/// The exit code of a case whose process was killed externally or exited unexpectedly.
-const UNAVAILABLE: u8 = 69;
 
 /// How many lines of a child's standard error become its message.
 const ERROR_LINES: usize = 20;
@@ -160,76 +155,28 @@ impl Attempt {
             let last_run = self.stdout_events().filter_map(|event| Some(event["folder"].as_str()?.into())).last();
             self.folder = last_run.or(self.folder.take());
         }
-        let duration = self.job_exit.map_or_else(Instant::now, |(_, at)| at) - self.started;
-        let seconds = Some((duration.as_secs_f64() * 1e3).round() / 1e3);
-        let mut record = CaseRecord { seconds, run: self.run_name(), ..CaseRecord::pending(job) };
-        let results = self.results(job);
-        if job.settings.is_seed_search() {
-            record.search_seconds = results["seconds"].as_f64();
-            record.run = record.run.filter(|_| results.is_object());
-        }
-        if matches!(job.target, Target::Explore(_)) {
-            let name = results["folder"].as_str().and_then(|folder| Path::new(folder).file_name());
-            record.run = name.map(|name| format!("explore/{}", name.display()));
-        }
-        let verdict = serde_json::from_value(results["verdict"].clone()).unwrap_or(Verdict::Unknown);
-        let may_be_violation = verdict == Verdict::Invalid || job.expected() == Verdict::Valid;
-        let is_violation = may_be_violation && has_violation(&results) && !is_expected_violation(job, &results);
+        let run = self.run_name();
+        let ending = JobEnding {
+            job,
+            code: status.code().and_then(|code| u8::try_from(code).ok()),
+            has_timed_out: self.stop_reason == Some(StopReason::Cancelled),
+            results: self.results(job),
+            error: self.error_message(status),
+            notes: error_text(&fs::read(&self.stderr).unwrap_or_default()),
+        };
+        let is_violation = ending.is_violation();
         if self.stop_reason == Some(StopReason::Interrupted) && !is_violation {
             return None;
         }
-        let code = status.code().and_then(|code| u8::try_from(code).ok());
-        let timed_out = self.stop_reason == Some(StopReason::Cancelled);
-        let ran_to_completion = code.is_some_and(|code| code <= 2) && !timed_out;
-        // A stopped seed search reports `valid` for the seeds it tried; downgrade to `unknown`.
-        record.verdict =
-            results.is_object().then(|| if ran_to_completion { verdict } else { verdict.max(Verdict::Unknown) });
-        (record.exit_code, record.message) = match code {
-            _ if timed_out => {
-                let suffix = (verdict == Verdict::Invalid).then(|| format!(", and is invalid: {}", reason(&results)));
-                (
-                    1,
-                    format!(
-                        "timed out after {}{}",
-                        show_seconds(job.timeout().as_secs_f64()),
-                        suffix.unwrap_or_default()
-                    ),
-                )
-            }
-            _ if is_violation => check(job, 1, verdict, &results),
-            Some(code @ 0..=2) if results.is_object() => check(job, code, verdict, &results),
-            _ => (code.filter(|code| (64..=70).contains(code)).unwrap_or(UNAVAILABLE), self.error_message(status)),
-        };
-        if record.exit_code != 0 && record.message.is_empty() {
-            record.message =
-                fs::read_to_string(&self.stderr).unwrap_or_default().trim().trim_start_matches("note: ").into();
-        }
-        if job.expected() == Verdict::Valid && verdict == Verdict::Invalid && !timed_out {
-            record.violation = reason(&results).lines().next().map(String::from);
-        }
-        record.status = match record.exit_code {
-            0 => CaseStatus::Passed,
-            1 => CaseStatus::Failed,
-            _ => CaseStatus::Error,
-        };
-        if record.status.is_bad() && (timed_out || code == Some(0)) {
-            record.repeat_through_suite(job);
-        }
-        let is_failed_run = record.status == CaseStatus::Failed && !timed_out && results["checks"].is_array();
-        let run = is_failed_run.then(|| serde_json::from_value(results.clone()).ok()).flatten();
-        let findings = run.as_ref().map(report::RunResults::all_findings).unwrap_or_default();
-        for signature in run.iter().flat_map(report::RunResults::signatures) {
-            record.examples.push(signature.example(&findings));
-            record.signatures.push(signature.text);
-            record.kinds.push(signature.kind);
-        }
-        if !record.signatures.is_empty() {
-            record.system_fingerprint = job.system_fingerprint();
-        }
-        let digest = self.folder.as_ref().filter(|_| job.is_deterministic()).map(|folder| folder.join("digest"));
-        record.digest =
-            digest.and_then(|file| fs::read(file).ok()).map(|it| format!("{:016x}", base::Fingerprint::of(&it)));
+        let duration = self.job_exit.map_or_else(Instant::now, |(_, at)| at) - self.started;
+        let seconds = Some((duration.as_secs_f64() * 1e3).round() / 1e3);
+        let record = CaseRecord { seconds, digest: self.digest(job), ..ending.record(run) };
         Some(AttemptResult { record, is_violation })
+    }
+
+    fn digest(&self, job: &Job) -> Option<String> {
+        let folder = self.folder.as_ref().filter(|_| job.is_deterministic())?;
+        Some(format!("{:016x}", base::Fingerprint::of(&fs::read(folder.join("digest")).ok()?)))
     }
 
     /// The input of `require`: `results.json` with `metrics.json` under `metrics`, or the
@@ -260,7 +207,7 @@ impl Attempt {
         let text = String::from_utf8_lossy(&fs::read(&self.stderr).unwrap_or_default()).into_owned();
         let lines = text.lines().skip_while(|line| line.starts_with("warning") || line.starts_with("note"));
         let text = lines.take(ERROR_LINES).collect::<Vec<_>>().join("\n");
-        if text.is_empty() { format!("assize ended with {status}") } else { text.trim_start_matches("error: ").into() }
+        if text.is_empty() { format!("assize ended with {status}") } else { error_text(text.as_bytes()) }
     }
 }
 
@@ -289,44 +236,4 @@ fn report_command(program: &Path, run_folder: &Path) -> Command {
     let mut command = Command::new(program);
     command.arg("report").arg("--").arg(run_folder);
     command
-}
-
-/// The headline of a run or a seed search; empty if nothing went wrong.
-fn reason(results: &Value) -> String {
-    let found = results["found"]["by"].as_str().zip(results["found"]["sentence"].as_str());
-    let reason = found.map(|(by, sentence)| format!("{by}: {sentence}"));
-    reason.or_else(|| results["reasons"][0].as_str().map(String::from)).unwrap_or_default()
-}
-
-fn is_expected_violation(job: &Job, results: &Value) -> bool {
-    let expect = job.settings.expect.as_ref().filter(|expect| expect.verdict == Verdict::Invalid);
-    expect.is_some_and(|expect| expect.anomalies.is_empty() || expect.is_shown_in(results))
-}
-
-/// Compares a run with the case's expectations. Returns the case's exit code and message.
-fn check(job: &Job, code: u8, verdict: Verdict, results: &Value) -> (u8, String) {
-    let reason = reason(results);
-    let unexpected = || {
-        let names = job.settings.expect.as_ref().map(|expect| expect.names().join("` or `")).unwrap_or_default();
-        let expected = if names.is_empty() { job.expected().name().into() } else { format!("invalid with `{names}`") };
-        let text = format!("expected {}, but it is {}", expected, verdict.name());
-        if reason.is_empty() { text } else { format!("{text}: {reason}") }
-    };
-    let code = match (job.expected(), verdict) {
-        // The history is valid, but an objective is missed or undecided.
-        (Verdict::Valid, Verdict::Valid) if code != 0 => return (code, reason),
-        (Verdict::Invalid, Verdict::Invalid) if !is_expected_violation(job, results) => 1,
-        (expected, verdict) if expected == verdict => 0,
-        (_, Verdict::Unknown) if code != 1 || job.expected() == Verdict::Invalid => 2,
-        _ => 1,
-    };
-    if code != 0 {
-        return (code, unexpected());
-    }
-    match job.settings.require.iter().map(|condition| condition.check(results)).collect::<Result<Vec<_>, _>>() {
-        Ok(measured) => {
-            (0, [reason].into_iter().chain(measured).filter(|it| !it.is_empty()).collect::<Vec<_>>().join("; "))
-        }
-        Err(missed) => (1, missed),
-    }
 }

@@ -186,6 +186,7 @@ impl Batch<'_> {
         if let Some(difference) = self.determinism_error(job, &record) {
             record.status = CaseStatus::Failed;
             record.exit_code = 1;
+            record.cause = Some("it is not shown to be deterministic".into());
             record.message = difference;
             record.repeat_through_suite(job);
         }

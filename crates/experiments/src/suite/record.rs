@@ -107,8 +107,11 @@ pub struct CaseRecord {
     pub seed: u64,
     /// The failure reason, or the values measured by `require`.
     pub message: String,
-    /// What its run has violated, if it was expected to be valid. It is stored only as a part of the message.
-    #[serde(skip)]
+    /// The message of a failed case, without what is particular to its run; absent in the records of earlier versions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cause: Option<String>,
+    /// What its run has violated, if it was expected to be valid.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) violation: Option<String>,
     /// The signatures of its run, if that has failed the case.
     #[serde(skip_serializing_if = "Vec::is_empty")]

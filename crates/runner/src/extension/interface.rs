@@ -102,8 +102,8 @@ pub struct HookInput<'a> {
     pub testbed: &'static str,
     /// Whether it runs in virtual time.
     pub virtual_time: bool,
-    /// Whether the plan sends operations.
-    pub has_load: bool,
+    /// Whether hooks report their progress. A load shows its own, and a command in the foreground has the terminal.
+    pub shows_progress: bool,
     /// `phases.settle`.
     pub settle: Duration,
     /// `recovery.required`.

@@ -95,7 +95,7 @@ pub(super) fn unavailable(plan: &HostPlan) -> Option<(String, String)> {
         if let Err(error) =
             run_tool("unshare", &["--net", &tool_path("tc"), "qdisc", "add", "dev", "lo", "root", qdisc], "")
         {
-            let why = format!("cannot use the qdisc {qdisc} ({})", error.trim_start_matches("`unshare` fails: "));
+            let why = format!("cannot use the qdisc {qdisc} ({error})");
             return Some((
                 why,
                 format!("load the kernel module `sch_{qdisc}` there, or use `testbed = \"namespaces\"`"),
