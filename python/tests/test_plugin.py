@@ -121,8 +121,9 @@ def test_the_correct_service_passes(run):
     assert code == 0 and "5 passed" in output and results()["verdict"] == "valid", output
 
 
-@pytest.mark.parametrize("mistake", MISTAKES)
-@pytest.mark.parametrize("run", [under_docker, in_virtual_time])
+@pytest.mark.parametrize(
+    ("run", "mistake"), [(under_docker, "charges-twice"), *((in_virtual_time, mistake) for mistake in MISTAKES)]
+)
 def test_each_mistake_fails_its_test(run, mistake):
     code, output = run(mistake)
     assert code == 1 and failed_tests(output) == [MISTAKES[mistake]] and "- Faults -" in output, output

@@ -180,7 +180,7 @@ fn a_container_is_killed_in_the_writes_that_survive_and_the_failure_can_be_commi
 }
 
 #[test]
-#[ignore = "needs Docker: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_saved_kill_of_a_container_leaves_a_request_half_done() {
     testkit::require!(virtual time);
     let Some((bench, _image)) = compose_project("saved_kill", &[], "memory=carts") else { return };

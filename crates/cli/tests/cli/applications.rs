@@ -85,7 +85,7 @@ pub fn lock_checkout_images() -> std::fs::File {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn the_checkout_service_charges_twice_if_a_reply_is_lost() {
     let programs =
         ["nft", "gunicorn", "/usr/lib/python3/dist-packages/flask", "pg_createcluster", "redis-server", "curl"];

@@ -182,7 +182,7 @@ fn clamav_finds_a_file_of_its_database() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn redis_with_certificates_and_acls_has_no_findings() {
     testkit::require!(&["redis-server"]);
     let bench = Bench::exclusive();

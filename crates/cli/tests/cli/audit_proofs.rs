@@ -77,7 +77,7 @@ fn wrong_credentials_are_tried_wherever_the_plan_has_them() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn the_data_decides_and_not_the_status() {
     testkit::require!(&["python3"]);
     let bench = guarded();
@@ -109,7 +109,7 @@ fn a_value_that_may_be_no_credential_passes_only_with_an_explicit_refusal() {
 }
 
 #[test]
-#[ignore = "needs redis-server: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn redis_must_check_the_password_of_a_user_and_end_its_sessions() {
     testkit::require!(&["redis-server"]);
     let bench = guarded();
@@ -131,7 +131,7 @@ fn redis_must_check_the_password_of_a_user_and_end_its_sessions() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_silent_server_passes_nothing() {
     testkit::require!(&["python3"]);
     let bench = guarded();
@@ -172,7 +172,7 @@ fn misspelt_names_get_a_warning_with_their_line() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn an_advisory_that_cannot_be_compared_is_not_run_until_it_is_accepted() {
     testkit::require!(&["python3"]);
     let bench = guarded();

@@ -70,7 +70,7 @@ fn read(bench: &Bench, path: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs chromium: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn one_click_leads_from_a_counterexample_to_the_log() {
     testkit::require!(&["cc", "chromium"]);
     const LINE: &str = "</b> comes from the cache";

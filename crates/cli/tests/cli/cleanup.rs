@@ -76,9 +76,9 @@ enum Ending {
 }
 
 macro_rules! endings {
-    ($($name:ident: $ending:expr, $bed:expr;)+) => {
+    (#[$tier:meta] $($name:ident: $ending:expr, $bed:expr;)+) => {
         $(#[test]
-        #[ignore = "one at a time: cargo xtask test"]
+        #[$tier]
         fn $name() {
             if $bed.is_here(stringify!($name)) {
                 leaves_nothing($ending, $bed);
@@ -88,19 +88,25 @@ macro_rules! endings {
 }
 
 endings! {
-    a_normal_end_leaves_nothing: Ending::Normal, TestbedChoice::Loopback;
+    #[ignore = "one at a time: cargo xtask test"]
     a_normal_end_leaves_no_namespace: Ending::Normal, TestbedChoice::Namespaces;
-    ctrl_c_leaves_nothing: Ending::Signal(Signal::INT), TestbedChoice::Loopback;
     ctrl_c_leaves_no_namespace: Ending::Signal(Signal::INT), TestbedChoice::Namespaces;
     sigterm_leaves_nothing: Ending::Signal(Signal::TERM), TestbedChoice::Loopback;
+    a_panic_under_load_leaves_no_namespace: Ending::Panic("load"), TestbedChoice::Namespaces;
+    kill_minus_nine_and_clean_leaves_no_namespace: Ending::KilledThenClean, TestbedChoice::Namespaces;
+    kill_minus_nine_and_the_next_run_leaves_nothing: Ending::KilledThenNextRun, TestbedChoice::Loopback;
+}
+
+// The same endings on the other testbed, and panics in other threads.
+endings! {
+    #[ignore = "long: cargo xtask accept long-tests"]
+    a_normal_end_leaves_nothing: Ending::Normal, TestbedChoice::Loopback;
+    ctrl_c_leaves_nothing: Ending::Signal(Signal::INT), TestbedChoice::Loopback;
     sigterm_leaves_no_namespace: Ending::Signal(Signal::TERM), TestbedChoice::Namespaces;
     a_panic_under_load_leaves_nothing: Ending::Panic("load"), TestbedChoice::Loopback;
-    a_panic_under_load_leaves_no_namespace: Ending::Panic("load"), TestbedChoice::Namespaces;
     a_panic_of_the_monitor_leaves_nothing: Ending::Panic("monitor"), TestbedChoice::Loopback;
     a_panic_of_the_runner_leaves_nothing: Ending::Panic("runner"), TestbedChoice::Loopback;
     kill_minus_nine_and_clean_leaves_nothing: Ending::KilledThenClean, TestbedChoice::Loopback;
-    kill_minus_nine_and_clean_leaves_no_namespace: Ending::KilledThenClean, TestbedChoice::Namespaces;
-    kill_minus_nine_and_the_next_run_leaves_nothing: Ending::KilledThenNextRun, TestbedChoice::Loopback;
     kill_minus_nine_and_the_next_run_leaves_no_namespace: Ending::KilledThenNextRun, TestbedChoice::Namespaces;
 }
 

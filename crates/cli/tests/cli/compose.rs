@@ -110,7 +110,7 @@ fn etcd_is_valid_under_faults_and_its_run_can_be_checked_without_docker() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn etcd_is_invalid_with_serializable_reads() {
     let Some(image) = TestImage::import("etcd_is_invalid") else { return };
     let image = format!("system.env.ETCD_IMAGE={}", image.0);

@@ -135,7 +135,7 @@ services:
 "#;
 
 #[test]
-#[ignore = "needs Docker: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_healthcheck_may_leave_a_process_behind_or_lack_its_program() {
     testkit::require!(virtual time);
     let Some((bench, _image)) = project("a_healthcheck_may_leave", HEALTHCHECKS, IDLE_PEER) else { return };
@@ -147,7 +147,7 @@ fn a_healthcheck_may_leave_a_process_behind_or_lack_its_program() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn limits_terminals_and_restarts_are_those_of_docker() {
     let _exclusive = exclusive();
     let jobs = ["limited", "open-input", "terminal", "retried", "after-batches"];
@@ -190,7 +190,7 @@ volumes: { data: {} }
 "#;
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_fixture_runs_inside_a_service_before_that_is_healthy() {
     let _exclusive = exclusive();
     let fixture = "[fixture]\nservice = 'peer'\nsetup = 'sleep 0.5; echo $WORD >/data/schema'\n";
@@ -316,7 +316,7 @@ secrets: { word: { environment: WORD } }
 "#;
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn an_upgrade_gives_a_new_container_the_old_volumes_its_configs_and_its_hooks() {
     let _exclusive = exclusive();
     let Some(new) = TestImage::with("upgrade_new", &["/bin/sh", "redis-server"]) else { return };

@@ -86,7 +86,7 @@ fn damage_excuses_only_the_stop_that_it_can_have_caused() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_search_tries_a_stop_again_without_the_damage() {
     testkit::require!(virtual time);
     let bench = Bench::new();

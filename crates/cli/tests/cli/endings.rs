@@ -199,7 +199,7 @@ fn without_faults_a_scenario_gets_no_probe() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_write_is_late_and_not_lost_only_where_reads_may_lag() {
     testkit::require!(virtual time);
     let bench = bench();

@@ -89,7 +89,7 @@ fn faults_are_requested_on_namespaces() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn faults_are_requested_from_a_service() {
     testkit::require!(&["nft"]);
     let Some(image) = TestImage::with("requested_from_a_service", PROGRAMS) else { return };

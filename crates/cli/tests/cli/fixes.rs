@@ -77,7 +77,7 @@ fn postgres_gets_an_index_a_lock_and_a_level_and_skips_an_independent_pair() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn mariadb_gets_the_same() {
     testkit::require!(virtual time);
     testkit::require!(&["mariadbd", "/usr/lib/python3/dist-packages/pymysql"]);

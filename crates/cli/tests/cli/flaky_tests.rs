@@ -66,7 +66,7 @@ fn compile_go(bench: &Bench, flags: &[&str], body: &str) {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_goroutine_outruns_its_starter() {
     testkit::require!(virtual time);
     testkit::require!(&["go"], root = false);
@@ -126,7 +126,7 @@ fn python_is_switched_at_its_lines_also_beside_coverage() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn python_is_switched_at_its_lines_without_coverage() {
     testkit::require!(virtual time);
     testkit::require!(&["/usr/lib/python3/dist-packages/pytest"], root = false);

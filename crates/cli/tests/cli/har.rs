@@ -214,7 +214,7 @@ fn explore_shop(bugs: &str, times: &str, walk_arguments: &[&str]) -> (Bench, Com
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn limits_visits_links_workers_and_caches_show_their_bugs_on_sqlite() {
     testkit::require!(virtual time);
     let (bench, output) = explore_shop("link stock refund cache outbox", "--times=16", &[]);

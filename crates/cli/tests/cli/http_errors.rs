@@ -49,7 +49,7 @@ fn the_search_finds_an_order_that_is_paid_twice() {
 }
 
 #[test]
-#[ignore = "needs curl: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn the_search_spares_the_link_between_two_nodes_that_share_the_load() {
     testkit::require!(PROGRAMS);
     let settings =

@@ -224,7 +224,7 @@ fn on_loopback() {
 }
 
 #[test]
-#[ignore = "needs redis-server: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn in_namespaces() {
     check_sample("namespaces");
 }
@@ -242,19 +242,19 @@ fn in_virtual_time() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn in_containers() {
     check_sample("compose");
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn on_remote_hosts() {
     check_sample("ssh");
 }
 
 #[test]
-#[ignore = "needs redis-server: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn in_a_suite() {
     if !is_available("loopback", "interrupts_in_a_suite") {
         return;

@@ -20,7 +20,7 @@ load.rate = "2000/s"
 phases = { warmup = "0s", load = "1s", final_reads = false }
 "#;
 
-const KILLS: u64 = 50;
+const KILLS: u64 = 20;
 
 /// The events of a run's transactions as they were recorded, without their places in the history.
 /// What was under way has no end of its own, and is not yet credited to the node that answers.

@@ -106,7 +106,7 @@ fn a_search_finds_the_error_that_the_checkout_swallows() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn the_commands_for_compose_work() {
     let Some((bench, _images)) = with_checkout("the_commands_for_compose_work") else { return };
     let page = "docs/guides/applications.md";

@@ -141,7 +141,7 @@ while True:
 "#;
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_search_finds_that_a_library_repeats_a_write_on_a_slow_link() {
     testkit::require!(virtual time);
     let bench = Bench::new();

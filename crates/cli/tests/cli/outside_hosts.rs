@@ -122,7 +122,7 @@ fn a_container_reaches_an_address_only_if_it_is_allowed() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_service_that_cannot_start_without_a_host_names_it() {
     let Some(project) = Project::new("a_service_that_cannot_start_without_a_host_names_it", 22) else { return };
     let extra_hosts = ["staging:host-gateway"];

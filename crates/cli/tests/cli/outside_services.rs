@@ -104,7 +104,7 @@ fn a_double_charge_is_found_and_an_idempotency_key_passes() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn an_application_that_serves_only_https_is_replayed_and_loaded() {
     testkit::require!(virtual time);
     testkit::require!(&[PYTHON, "ip"], root = true);

@@ -36,7 +36,7 @@ fn the_right_store_is_valid() {
 
 /// As a library, on loopback.
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn transactions_on_sqlite_are_right_and_statements_alone_are_not() {
     testkit::require!(&["python3"]);
     let _exclusive = exclusive();
@@ -48,7 +48,7 @@ fn transactions_on_sqlite_are_right_and_statements_alone_are_not() {
 
 /// Over HTTP templates for functions that no register has.
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_broker_that_forgets_loses_values_and_gives_held_locks_away() {
     testkit::require!(&["python3"]);
     let _exclusive = exclusive();

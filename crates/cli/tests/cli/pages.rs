@@ -149,7 +149,7 @@ const SUITE: &str = "[defaults]\nplan = 'store.toml'\n\
     [[case]]\nid = 'fine'\npurpose = 'A `register` stays linearizable while nothing disturbs its cluster'\n";
 
 #[test]
-#[ignore = "needs chromium: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn each_failure_of_a_suite_has_a_command_that_fails_again() {
     require!(&["chromium"]);
     let bench = Bench::new();

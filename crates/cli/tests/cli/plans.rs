@@ -98,7 +98,7 @@ fn raft_kv_that_forgets_is_invalid() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn raft_kv_keeps_transactions_apart() {
     assert_valid(
         &run("raft-kv-transactions", 1, &["phases.warmup=0s", "phases.load=6s", &faults(&[KILL_LEADER, CUT_LEADER])])
@@ -112,7 +112,7 @@ fn raft_kv_with_write_skew_is_invalid() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn raft_kv_delivers_every_element() {
     assert_valid(&run("raft-kv-queue", 1, &["phases.warmup=0s", "phases.load=4s", &faults(&[KILL_LEADER])]).results);
 }
@@ -124,7 +124,7 @@ fn raft_kv_that_loses_an_element_is_invalid() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn raft_kv_whose_members_change_is_valid() {
     let admin = "admin.at=[{ at = '300ms', do = 'members n1 n2 n3 n4 n5' }, { at = '3500ms', do = 'transfer n4' }, \
         { at = '4s', do = 'members n1 n4 n5' }, { at = '5s', do = 'members n2 n3 n4 n5' }]";
@@ -331,7 +331,7 @@ fn etcd_is_valid() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn etcd_on_loopback_leaves_network_faults_out() {
     testkit::require!(&["etcd"]);
     let kill = faults(&["{ at = '500ms', lasts = '500ms', kind = 'kill', target = 'follower' }"]);
@@ -358,7 +358,7 @@ fn etcd_survives_a_pause_or_is_caught() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn etcd_with_serializable_reads_is_invalid() {
     testkit::require!(&["etcd"], root = true);
     let cut = "{ at = '500ms', lasts = '2s', kind = 'partition', shape = 'isolate', target = 'follower' }";
@@ -375,14 +375,14 @@ fn etcd_in_three_regions_needs_a_round_trip_to_a_majority() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn etcd_can_be_measured() {
     testkit::require!(&["etcd"]);
     measured("bench/etcd");
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn etcd_can_be_measured_over_grpc() {
     testkit::require!(&["etcd"]);
     measured("bench/etcd-grpc");

@@ -300,7 +300,7 @@ impl Schedule {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn quiet_says_one_line_and_times_counts_verdicts() {
     let bench = Bench::exclusive();
     bench.write("green.toml", PLAN);

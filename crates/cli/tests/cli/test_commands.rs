@@ -189,7 +189,7 @@ fn a_test_in_a_service_needs_no_port() {
 }
 
 #[test]
-#[ignore = "needs redis-server: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn the_seed_chooses_a_timeline_of_a_template() {
     testkit::require!(&["redis-server"]);
     let bench = Bench::new();

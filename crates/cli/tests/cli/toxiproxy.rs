@@ -39,7 +39,7 @@ fn toxics_work_in_namespaces() {
 }
 
 #[test]
-#[ignore = "needs nft: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn toxics_work_in_containers() {
     if !testkit::available("toxics_work", &["nft", "/usr/bin/python3"], false) {
         return;

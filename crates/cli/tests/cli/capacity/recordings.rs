@@ -98,7 +98,7 @@ fn only_an_unedited_plan_is_replaced() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn an_interrupted_search_writes_no_plan() {
     testkit::require!(&["/usr/bin/python3"], root = true);
     let bench = Bench::new();
@@ -115,7 +115,7 @@ fn an_interrupted_search_writes_no_plan() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn containers_do_not_even_reach_this_machine() {
     testkit::require!(&["/usr/bin/python3"]);
     let Some(image) = TestImage::with("containers_do_not_even_reach_this_machine", &["sh"]) else { return };
