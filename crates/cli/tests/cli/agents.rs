@@ -58,7 +58,7 @@ fn has_ended(pid: &Pid) -> bool {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn the_writes_of_a_lost_agent_are_unknown() {
     testkit::require!(&["pgrep"]);
     let bench = Bench::exclusive();

@@ -116,7 +116,7 @@ fn a_hold_shows_a_race_and_breakpoints_alone_change_nothing() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn replicas_must_converge_and_actions_reach_their_nodes() {
     testkit::require!(&["cc"], root = false);
     let bench = with_store(Bench::exclusive());
@@ -206,7 +206,7 @@ fn a_busy_node_that_serves_no_write_is_a_livelock() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn every_aimed_fault_fires_and_the_schedule_of_the_plan_is_ignored() {
     testkit::require!(virtual time);
     testkit::require!(&["cc"], root = false);

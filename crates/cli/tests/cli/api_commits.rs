@@ -44,7 +44,7 @@ fn a_write_that_looks_like_a_read_loses_its_reply() {
 }
 
 #[test]
-#[ignore = "needs openssl: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_finding_says_that_tls_hides_the_commit() {
     testkit::require!(virtual time);
     testkit::require!(&["openssl"]);

@@ -56,7 +56,7 @@ fn a_shared_system_gets_no_guessed_link_and_the_missing_id_is_named() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_write_that_no_request_reads_is_seen_in_the_rows() {
     testkit::require!(virtual time);
     testkit::require!(&["pg_createcluster", "/usr/lib/python3/dist-packages/psycopg2"]);

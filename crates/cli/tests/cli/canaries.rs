@@ -177,7 +177,7 @@ fn no_command_writes_a_secret_of_any_origin() {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_run_that_is_cut_short_leaves_no_secret() {
     testkit::require!(&["python3"]);
     let bench = planted();

@@ -67,7 +67,7 @@ fn read(bench: &Bench, path: &str) -> String {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_service_sees_what_it_sees_under_docker() {
     let _exclusive = exclusive();
     let plan = "endpoints = ['peer:6379']\nservices = ['peer']\njobs = ['probe', 'below-init']\n[tests.idle]\ncommand = 'true'\n";

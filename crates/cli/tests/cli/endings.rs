@@ -106,7 +106,7 @@ fn scenario(fields: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs curl: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn neither_registers_nor_scenarios_pass_a_system_that_is_dead_hung_or_forgetful() {
     testkit::require!(&["curl"]);
     check_defects(&[REGISTERS, SCENARIOS]);

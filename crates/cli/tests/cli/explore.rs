@@ -24,7 +24,7 @@ fn start_after(command: &str) -> String {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_fault_begins_exactly_before_or_after_its_event() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);
@@ -211,7 +211,7 @@ fn the_search_finds_a_crash_point_and_saves_a_regression_test() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_search_of_a_correct_system_passes_and_resumes() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);

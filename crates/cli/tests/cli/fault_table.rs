@@ -23,20 +23,13 @@ use rows::{ROWS, Row, Support, TESTBEDS, Testbed};
 
 /// CI runs the first case that has all words of a line.
 const SAMPLE: &[&str] = &[
-    "loopback command target='n2'",
     "loopback delay",
-    "namespaces reset_on_heal",
     "namespaces lost-reply",
-    "namespaces http-error when='before'",
     "namespaces flaky from='clients'",
     "ssh reset_on_heal",
     "compose loss from='n1'",
-    "compose lost-reply port=7001",
     "compose http-error when='after'",
-    "compose bandwidth from='clients'",
-    "compose dns answer='fail'",
     "virtual bandwidth",
-    "virtual dns not-found",
     "virtual new-address",
     "simulated partition",
     "simulated slow-disk",

@@ -151,7 +151,7 @@ def main():
 main()";
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn the_hook_changes_nothing_that_python_computes() {
     testkit::require!(virtual time);
     let bench = Bench::new();

@@ -26,7 +26,7 @@ at = [{ at = "100ms", lasts = "50ms", kind = "kill", target = "n1" }]
 "#;
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_job_is_compared_with_its_baseline() {
     let bench = Bench::new();
     bench.write("plan.toml", JOB);

@@ -29,7 +29,7 @@ fn run(exit_code: i32, answer: fn(u64) -> (u16, &'static str)) -> serde_json::Va
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn every_error_of_a_long_load_is_counted() {
     let results = run(0, |number| if number % 10 == 3 { (500, "sorry") } else { (200, "fine") });
     assert_eq!(results["operations"]["ok"], 21_600);

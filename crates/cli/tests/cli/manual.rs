@@ -72,7 +72,7 @@ fn run_commands(bench: &Bench, page: &str, is_chosen: impl Fn(&str) -> bool) {
 }
 
 #[test]
-#[ignore = "needs etcd: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn the_commands_of_the_first_pages_work() {
     testkit::require!(&["python3", "etcd"]);
     let bench = Bench::new();

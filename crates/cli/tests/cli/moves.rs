@@ -107,7 +107,7 @@ fn mistakes_in_a_move_are_named() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_search_finds_a_bug_with_moves_and_shrinks_them_to_one() {
     testkit::require!(virtual time);
     let bench = Bench::new();

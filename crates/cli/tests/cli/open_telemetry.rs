@@ -46,7 +46,7 @@ fn points(requests: &Requests, name: &str, kind: &str) -> Vec<Value> {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_run_pushes_its_faults_and_its_last_figures_from_each_testbed() {
     testkit::require!(virtual time);
     let bench = Bench::new();

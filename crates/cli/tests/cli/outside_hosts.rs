@@ -160,7 +160,7 @@ impl Drop for NameServer {
 }
 
 #[test]
-#[ignore = "wall clock: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_name_resolves_only_if_it_is_allowed() {
     let Some(project) = Project::new("a_name_resolves_only_if_it_is_allowed", 23) else { return };
     project.write(json!({}));

@@ -42,7 +42,7 @@ fn open_file<'b>(browser: &'b mut Browser, bench: &Bench, path: &str) -> &'b mut
 }
 
 #[test]
-#[ignore = "needs chromium: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_watched_load_leads_to_its_verdict_and_its_report() {
     require!(&["chromium"]);
     let bench = Bench::new();

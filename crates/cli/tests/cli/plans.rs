@@ -267,7 +267,7 @@ fn gossip_without_anti_entropy_is_invalid() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn etcd_stays_valid_while_its_members_change() {
     testkit::require!(virtual time);
     testkit::require!(&["etcd", "curl"]);

@@ -125,7 +125,7 @@ fn a_lease_expires_under_pressure_in_containers() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn in_virtual_time_a_slow_cpu_repeats_and_a_search_draws_it() {
     testkit::require!(virtual time);
     testkit::require!(&[PYTHON], root = false);

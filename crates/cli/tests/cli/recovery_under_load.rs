@@ -58,7 +58,7 @@ fn timeouts_that_hide_a_shrinking_backlog_are_undecided() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_search_follows_an_overload_until_the_recovery_timeout() {
     testkit::require!(virtual time);
     let search = |costs| {

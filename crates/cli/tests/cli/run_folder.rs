@@ -332,7 +332,7 @@ fn runs_of_one_plan_and_seed_in_one_second_do_not_meet() {
 }
 
 #[test]
-#[ignore = "one at a time: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_run_whose_output_nobody_reads_comes_to_its_end() {
     let bench = Bench::exclusive();
     bench.write("green.toml", PLAN);

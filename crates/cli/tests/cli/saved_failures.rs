@@ -89,7 +89,7 @@ fn a_search_around_a_saved_failure_rejects_other_wrong_fixes() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_saved_failure_still_fails_if_a_change_has_only_moved_its_bug() {
     testkit::require!(virtual time);
     testkit::require!(&["python3"]);

@@ -28,7 +28,7 @@ fn form(request: &Value) -> impl PartialEq {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn the_page_has_the_lines_of_every_workload() {
     testkit::require!(&["python3"]);
     let workloads: Vec<_> = workload::WORKLOADS

@@ -47,7 +47,7 @@ fn server_sent_events_are_timed_and_checked() {
 }
 
 #[test]
-#[ignore = "needs grpc: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn an_endless_grpc_stream_is_read_up_to_its_limit() {
     require!(&[GRPCIO]);
     let bench = Bench::new();

@@ -167,7 +167,7 @@ fn a_saved_start_has_the_preload_whatever_a_search_draws() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_search_drops_only_a_size_that_it_drew_and_that_never_works() {
     testkit::require!(virtual time);
     let bench = bench(HTTP);

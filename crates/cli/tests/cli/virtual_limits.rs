@@ -117,7 +117,7 @@ fn plan_of(bench: &Bench, start: &str) {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_program_that_misbehaves_is_named_with_what_it_did() {
     testkit::require!(virtual time);
     let bench = Bench::new();

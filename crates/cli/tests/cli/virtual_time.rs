@@ -80,7 +80,7 @@ fn etcd_repeats_in_virtual_time() {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn a_seed_search_ends_with_a_small_run_that_repeats() {
     testkit::require!(virtual time);
     if !testkit::available("a_seed_search_ends_with_a_small_run_that_repeats", &["python3"], false) {

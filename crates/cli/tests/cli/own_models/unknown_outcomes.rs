@@ -22,7 +22,7 @@ fn is_unchecked(bench: &Bench, set: &[&str], operation: &str) {
 }
 
 #[test]
-#[ignore = "slow: cargo xtask test"]
+#[ignore = "long: cargo xtask accept long-tests"]
 fn refusals_that_a_library_raises_are_not_checked() {
     testkit::require!(virtual time);
     let bench = seats_with(&[RAISES]);
