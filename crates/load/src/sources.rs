@@ -189,10 +189,10 @@ impl<'a> Sources<'a> {
         self.all_mut().for_each(|source| source.stop(now));
     }
 
-    /// Only the loads that end last go on. An earlier one, such as a spike, keeps its planned length.
+    /// Only the loads that last until the end of the stage go on. Another one, such as a spike, keeps its length.
     pub(crate) fn set_overtime(&mut self, now: Time, overtime: Duration) {
-        let last_end = self.all().filter_map(Source::planned_end).max().filter(|_| self.waiting.is_empty());
-        let last_sources = self.all_mut().filter(|source| source.planned_end() == last_end);
+        let deadline = self.deadline;
+        let last_sources = self.all_mut().filter(|source| source.planned_end().is_some_and(|end| end >= deadline));
         last_sources.for_each(|source| source.set_overtime(now, overtime));
     }
 

@@ -75,3 +75,20 @@ fn the_last_requests_get_their_whole_timeout() {
     run(&["system.vars.costs=1 1", "faults={}", "phases.load=1s", "client.timeout=9s", "objectives.error_share=0%"])
         .expect(0);
 }
+
+#[test]
+fn a_scenario_that_ends_before_the_load_gets_no_overtime() {
+    testkit::require!(virtual time);
+    let bench = Bench::new();
+    bench.write(
+        "plan.toml",
+        "testbed = 'virtual'
+        system = { kind = 'command', start = 'exec python3 -IS -m http.server --bind {ip} {port}' }
+        workload.kind = 'scenario'
+        workload.scenario = [{ lasts = '2s', load.rate = '5/s', step = [{ request = 'GET /plan.toml' }] }]
+        phases = { warmup = '0s', load = '7s' }
+        faults.at = [{ at = '4s', lasts = '400ms', kind = 'pause', target = 'n1' }]",
+    );
+    bench.assize(&["run", "plan.toml"]).expect(2);
+    assert_eq!(bench.results()["scenarios"][0]["begun"], 10);
+}
