@@ -208,7 +208,10 @@ impl ClosedLoop {
     /// Queues a process for its next operation, unless the shape has none for it.
     fn think(&mut self, until: Time, process: u32) {
         let has_more = self.shape.iterations.is_none_or(|limit| self.iterations[process as usize] < limit);
-        let Some(until) = self.next_active(process, until).filter(|_| has_more) else { return };
+        if !has_more {
+            return;
+        }
+        let Some(until) = self.next_active(process, until) else { return };
         // Think times are usually equal, so the new entry usually goes last.
         let index = match self.thinking.back() {
             Some((last, _)) if *last > until => self.thinking.partition_point(|(other, _)| *other <= until),

@@ -175,8 +175,11 @@ impl Attempt {
     }
 
     fn digest(&self, job: &Job) -> Option<String> {
-        let folder = self.folder.as_ref().filter(|_| job.is_deterministic())?;
-        Some(format!("{:016x}", base::Fingerprint::of(&fs::read(folder.join("digest")).ok()?)))
+        if !job.is_deterministic() {
+            return None;
+        }
+        let digest = fs::read(self.folder.as_ref()?.join("digest")).ok()?;
+        Some(format!("{:016x}", base::Fingerprint::of(&digest)))
     }
 
     /// The input of `require`: `results.json` with `metrics.json` under `metrics`, or the

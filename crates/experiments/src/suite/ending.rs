@@ -83,7 +83,10 @@ impl JobEnding<'_> {
             let name = Path::new(self.results["folder"].as_str()?).file_name()?;
             return Some(format!("explore/{}", name.display()));
         }
-        announced.filter(|_| !self.job.settings.is_seed_search() || self.results.is_object())
+        if self.job.settings.is_seed_search() && !self.results.is_object() {
+            return None;
+        }
+        announced
     }
 
     fn add_outcome(&self, record: &mut CaseRecord) {
